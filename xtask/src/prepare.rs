@@ -7,7 +7,8 @@ use crate::{client_lib, clients, packages, releases};
 use anyhow::bail;
 
 /// Packages with a program or an example that tests run.
-const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "rbd", "libvirt", "backup"];
+const TOOLS: &[&str] =
+    &["sim", "fs-sim", "s3-sim", "rbd-sim", "crowd", "fuzz", "rados", "rbd", "libvirt", "backup"];
 
 /// Most scripts run in a network of their own, where they cannot reach apt.
 fn install_for(tier: Tier) -> anyhow::Result<()> {

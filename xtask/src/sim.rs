@@ -1,7 +1,7 @@
 //! `cargo xtask sim`: the cluster simulation. Arguments go to `loligo-sim`; without any, 500 seeds.
 //! `--quorum [--seeds N]` is the monitors' alone, `--cloud [--seeds N]` that of the cloud with its hosts.
-//! With `--fs`, arguments go to `loligo-fs-sim`, the simulation of a file system, and with `--s3` to
-//! `loligo-s3-sim`.
+//! With `--fs`, arguments go to `loligo-fs-sim`, the simulation of a file system. With `--s3` they go to
+//! `loligo-s3-sim`, and with `--rbd` to `loligo-rbd-sim`.
 
 use crate::build::{Profile, SAME_FEATURES};
 use crate::util::{self, run};
@@ -28,7 +28,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         return as_test("cloud", &test, args);
     }
 
-    let chosen = [("--fs", "fs-sim"), ("--s3", "s3-sim")]
+    let chosen = [("--fs", "fs-sim"), ("--s3", "s3-sim"), ("--rbd", "rbd-sim")]
         .into_iter()
         .find(|(flag, _)| util::take_flag(&mut args, flag));
     let package = chosen.map_or("sim", |(_, package)| package);
@@ -53,7 +53,9 @@ fn has_many_seeds(args: &[String]) -> bool {
 
 fn build_optimized() -> anyhow::Result<PathBuf> {
     let mut args = vec!["build", "--locked", "--profile", "sim"];
-    args.extend(["sim", "fs-sim", "s3-sim"].into_iter().flat_map(|package| ["--package", package]));
+    args.extend(
+        ["sim", "fs-sim", "s3-sim", "rbd-sim"].into_iter().flat_map(|package| ["--package", package]),
+    );
     run("cargo", &args)?;
     Ok(Profile::Dev.dir().with_file_name("sim"))
 }

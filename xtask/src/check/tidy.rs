@@ -56,7 +56,7 @@ const RINGS: &[(u8, &[&str])] = &[
     (2, &["iscsi-core", "nfs-core", "s3-store", "s3-core"]),
     (2, &["schedule", "backup-api", "backup-core", "steward-core", "import-core", "takeover-core"]),
     (3, &["observer", "web-ops", "backup", "cloud-client", "cmdline"]),
-    (4, &["dashboard", "s3", "s3-sim", "steward", "rbd-mirror", "import", "takeover"]),
+    (4, &["dashboard", "s3", "s3-sim", "rbd-sim", "steward", "rbd-mirror", "import", "takeover"]),
     (
         3,
         &[

@@ -119,7 +119,7 @@ impl<R: Host> Image<R> {
 
         self.rados().spawn(async move {
             // (The lock may be lost since the write was answered.)
-            let mut result = if image.may_write_now() { Ok(()) } else { image.own().await };
+            let mut result = if image.lacks_lock() { image.own().await } else { Ok(()) };
             for part in ranges.chunks(RANGES_MAX) {
                 if result.is_ok() {
                     result = image.write_object(object, |op| writes(op, part)).await;
@@ -131,7 +131,7 @@ impl<R: Host> Image<R> {
 
     fn landed(&self, object: u64, result: Result<(), Errno>) {
         let cache = &self.0.cache;
-        cache.end(object, result);
+        cache.end(object, self.note_fence(result));
         loop {
             let next = {
                 let mut late = cache.late.borrow_mut();

@@ -58,12 +58,29 @@ impl<R: Host> Image<R> {
         let how =
             Create { order: if how.order == 0 { header.layout.order() } else { how.order }, ..how.clone() };
         let id = directory::create(to, name, size, &how).await?;
-        let attached = self.attach(to, &id, snap_id, size, is_old).await;
+        let mut attached = self.attach(to, &id, snap_id, size, is_old).await;
+        if attached.is_ok() && is_old && !planted!(CloneTrustsProtection) {
+            attached = self.confirm_old_clone(to, &id, snap_id).await;
+        }
+
         if attached.is_err() {
             directory::remove_parts(to, name, &id).await?;
         }
 
         attached
+    }
+
+    /// Who ends a snapshot's protection marks it first, and then looks for clones. A clone enters the list
+    /// first, and then looks at the mark. So one of the two sees the other.
+    async fn confirm_old_clone(&self, to: &Pool<R>, id: &str, snap: SnapId) -> Result<(), Errno> {
+        let is_protected = async {
+            let header = Header::load(&self.0.pool, &self.0.id, true).await?;
+            if header.snap(snap)?.protection == protection::PROTECTED { Ok(()) } else { Err(Errno::EINVAL) }
+        };
+
+        let Err(e) = is_protected.await else { return Ok(()) };
+        remove_old_child(to, id, old_parent(self.0.pool.id, &self.0.id, snap)).await?;
+        Err(e)
     }
 
     pub(crate) async fn attach(
@@ -193,6 +210,12 @@ impl<R: Host> Image<R> {
     }
 }
 
+/// Takes a clone of version 1 off its pool's list.
+async fn remove_old_child<R: Host>(pool: &Pool<R>, id: &str, parent: Bytes) -> Result<(), Errno> {
+    let args = [parent, input(|e| e.put(id))].concat();
+    directory::ignore(Errno::ENOENT, pool.call_write(names::CHILDREN, "rbd", "remove_child", &args).await)
+}
+
 /// Takes a clone off its parent's list.
 pub(crate) async fn detach_child<R: Host>(pool: &Pool<R>, id: &str, parent: &Parent) -> Result<(), Errno> {
     let of_parent = Pool { id: PoolId(parent.pool), nspace: parent.namespace.clone().into(), ..pool.clone() };
@@ -213,10 +236,8 @@ pub(crate) async fn detach_child<R: Host>(pool: &Pool<R>, id: &str, parent: &Par
         Err(Errno::EPERM) if !is_old().await => return Err(Errno::EPERM),
         // A clone of version 1 needs no right to change its parent. Or an earlier removal came this far.
         Err(Errno::ENOENT | Errno::EOPNOTSUPP | Errno::EPERM) => {
-            let mut args = old_parent(PoolId(parent.pool), &parent.image_id, parent.snap).to_vec();
-            args.extend_from_slice(&input(|e| e.put(id)));
-            let left = pool.call_write(names::CHILDREN, "rbd", "remove_child", &args).await;
-            directory::ignore(Errno::ENOENT, left)?;
+            remove_old_child(pool, id, old_parent(PoolId(parent.pool), &parent.image_id, parent.snap))
+                .await?;
         }
         Err(e) => return Err(e),
     }

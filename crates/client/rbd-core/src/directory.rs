@@ -709,6 +709,11 @@ async fn take_over_move<R: Rados>(pool: &Pool<R>, id: &str, entry: &TrashImage) 
         Err(Errno::ENOENT) => return Ok(()),
         former => former?,
     };
+
+    // The restore would enter the image in the directory after we have removed the object with its id.
+    if former.state == state::RESTORING && entry.source != TRASHED_BY_REMOVAL {
+        return Err(Errno::EBUSY);
+    }
     if former.state == state::REMOVING || ![former.source, entry.source].contains(&TRASHED_BY_REMOVAL) {
         return Ok(());
     }

@@ -70,8 +70,9 @@ impl<R: Host> Image<R> {
 
         match self.quick_write(offset, &bytes) {
             Some((request, inside)) => self.rados().ask_then(request, move |answer| {
+                let result = inside.image.note_fence(answer.checked().map(drop));
                 drop(inside);
-                then(answer.checked().map(drop));
+                then(result);
             }),
             None => {
                 let image = self.clone();

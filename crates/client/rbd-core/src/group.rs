@@ -7,6 +7,7 @@ use crate::directory::{ignore, listed, new_id};
 use crate::header::{Rbd, input};
 use crate::names;
 use crate::notify::{News, tell_all};
+use crate::quiesce::quiesced;
 use crate::state::{Image, Open};
 use crate::sync::Alone;
 use bytes::Bytes;
@@ -395,17 +396,21 @@ pub async fn snap_together<R: Host>(images: &[Image<R>], name: &str) -> Result<(
         return image.snap_create(name).await;
     }
 
-    let alone = all_alone(images).await?;
-    for image in images {
-        image.take_snap_alone(name, &SnapNamespace::default()).await?;
-    }
+    let namespace = SnapNamespace::default();
+    quiesced(images, async || take_snaps(images, name, &namespace).await).await.map(drop)
+}
 
-    drop(alone);
+async fn take_snaps<R: Host>(
+    images: &[Image<R>],
+    name: &str,
+    namespace: &SnapNamespace,
+) -> Result<Vec<Part>, Errno> {
+    let mut parts = Vec::new();
     for image in images {
-        image.tell_update().await;
+        let snap = image.take_snap_alone(name, namespace).await?;
+        parts.push(Part { pool: image.pool().id.0, id: image.id().to_owned(), snap });
     }
-
-    Ok(())
+    Ok(parts)
 }
 
 /// Takes a snapshot of all images of a group at one moment.
@@ -422,13 +427,12 @@ pub async fn snap_create<R: Host>(pool: &Pool<R>, group: &str, name: &str) -> Re
     let belongs = Belongs { pool: pool.id.0, group: group.to_owned(), snap: snap.id.clone() };
     let ids = members.into_iter().filter(|m| m.state == attached::YES).map(|m| (m.pool, m.id));
     let work = async |images: &[Image<R>]| -> Result<Vec<Part>, Errno> {
-        let _alone = all_alone(images).await?;
-        let mut parts = Vec::new();
-        for image in images {
-            let id = image.take_snap_alone(&belongs.snap_name(), &belongs.write()).await?;
-            parts.push(Part { pool: image.pool().id.0, id: image.id().to_owned(), snap: id });
+        let take = async || take_snaps(images, &belongs.snap_name(), &belongs.write()).await;
+        if planted!(SilentGroupSnapshot) {
+            let _alone = all_alone(images).await?;
+            return take().await;
         }
-        Ok(parts)
+        quiesced(images, take).await
     };
 
     match with_images(pool, ids, work).await {

@@ -77,10 +77,7 @@ impl<R: Host> Image<R> {
             };
 
             let read_only = how.read_only || snap != SnapId::HEAD;
-            let known = if read_only { KNOWN_TO_READ } else { KNOWN };
-            if header.incompatible & !known != 0 {
-                return Err(Errno::ENOSYS);
-            }
+            check_features(&header, if read_only { KNOWN_TO_READ } else { KNOWN })?;
 
             let image = Image::new(pool, id, name, Rc::new(header.clone()), snap, how);
             image.0.migration.is_managed.set(for_migration);
@@ -134,6 +131,9 @@ impl<R: Host> Image<R> {
             has_cache: how.cache && !read_only,
             cache: Cache::default(),
             watch: RefCell::default(),
+            lease_start: Cell::new(pool.rados.now()),
+            renewing: Gate::default(),
+            is_fenced: Cell::new(false),
             owner: Ownership::default(),
             map: ObjectMap::default(),
             changed: Signal::default(),
@@ -388,8 +388,8 @@ impl<R: Host> Image<R> {
 
     // ---- who may go on ------------------------------------------------------------------------------------
 
-    fn needs_lock(&self) -> bool {
-        self.0.header.borrow().has(feature::EXCLUSIVE_LOCK)
+    pub(crate) fn lacks_lock(&self) -> bool {
+        self.0.header.borrow().has(feature::EXCLUSIVE_LOCK) && !self.0.owner.is_held()
     }
 
     /// False where the side of a mirrored image forbids this client's changes.
@@ -421,11 +421,13 @@ impl<R: Host> Image<R> {
         }
 
         loop {
+            self.renew_lease().await?;
             let pass = self.reading().await?;
+            check_features(&self.0.header.borrow(), KNOWN)?;
             if !self.is_open_side(true) {
                 return Err(Errno::EROFS);
             }
-            if !self.needs_lock() || self.0.owner.is_held() {
+            if !self.lacks_lock() {
                 return Ok(pass);
             }
             drop(pass);
@@ -435,7 +437,8 @@ impl<R: Host> Image<R> {
 
     /// True when a write needs neither the lock nor another answer before it.
     pub(crate) fn may_write_now(&self) -> bool {
-        !self.is_read_only() && self.is_open_side(true) && (!self.needs_lock() || self.0.owner.is_held())
+        let is_writable = !self.is_read_only() && check_features(&self.0.header.borrow(), KNOWN).is_ok();
+        is_writable && self.is_open_side(true) && !self.lacks_lock() && self.has_lease()
     }
 
     /// Gets the lock. EROFS when somebody has it by hand: that may last for ever.
@@ -445,7 +448,11 @@ impl<R: Host> Image<R> {
 
     /// EROFS for an image that was opened to be read, and for a mirrored one that is not primary.
     pub(crate) fn check_writable(&self) -> Result<(), Errno> {
-        if self.0.read_only || !self.is_open_side(false) { Err(Errno::EROFS) } else { Ok(()) }
+        if self.0.read_only || !self.is_open_side(false) {
+            return Err(Errno::EROFS);
+        }
+        self.check_not_fenced()?;
+        check_features(&self.0.header.borrow(), KNOWN)
     }
 
     /// Waits until nothing else is done with the image, and this client may change its bytes.
@@ -464,7 +471,7 @@ impl<R: Host> Image<R> {
             }
 
             self.check_writable()?;
-            if !self.needs_lock() || self.0.owner.is_held() {
+            if !self.lacks_lock() {
                 return Ok(alone);
             }
             drop(alone);
@@ -491,7 +498,7 @@ impl<R: Host> Image<R> {
     /// After a lost watch, changes may have been missed.
     async fn watch_again(&self) {
         while !self.0.closed.get() {
-            match self.watch().await {
+            match self.note_fence(self.watch().await) {
                 Ok(()) => {
                     self.header_updated();
                     return self.renew_cookie().await;
@@ -505,6 +512,11 @@ impl<R: Host> Image<R> {
             }
         }
     }
+}
+
+/// ENOSYS for a feature beyond `known`. Stock's clients may enable one, such as a journal, at any time.
+fn check_features(header: &Header, known: u64) -> Result<(), Errno> {
+    if header.incompatible & !known == 0 { Ok(()) } else { Err(Errno::ENOSYS) }
 }
 
 /// Hears what others say, for as long as the image is open.

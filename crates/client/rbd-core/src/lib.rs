@@ -12,6 +12,17 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+/// True when the simulation has planted this bug. Without the feature, it is a constant.
+macro_rules! planted {
+    ($bug:ident) => {{
+        #[cfg(feature = "planted")]
+        let is_planted = crate::planted::is_planted(crate::planted::Planted::$bug);
+        #[cfg(not(feature = "planted"))]
+        let is_planted = false;
+        is_planted
+    }};
+}
+
 mod builder;
 mod cache;
 mod clone;
@@ -30,6 +41,7 @@ mod ids;
 mod image;
 mod instantiate;
 pub mod layout;
+mod lease;
 mod lock;
 mod locks;
 pub mod metadata;
@@ -41,6 +53,9 @@ mod object_map;
 mod options;
 mod overlay;
 pub mod overrides;
+#[cfg(feature = "planted")]
+pub mod planted;
+mod quiesce;
 pub mod read;
 mod rebuild;
 pub mod removal;

@@ -88,6 +88,19 @@ impl<R: Host> Image<R> {
         }
     }
 
+    /// A change of the header that fails when we do not own the image any more.
+    pub(crate) fn guarded(&self) -> Op {
+        self.if_owner(Op::write())
+    }
+
+    /// While we have the lock, `op` fails with EBUSY if the OSD knows better.
+    pub(crate) fn if_owner(&self, op: Op) -> Op {
+        if !self.0.owner.is_held() {
+            return op;
+        }
+        op.assert_locked(&lock(&self.0.owner.cookie(), TAG), kind::EXCLUSIVE)
+    }
+
     /// The client that has the lock, and hands it over by itself. ENOENT without one, EBUSY when somebody has
     /// locked the image by hand.
     pub async fn owner(&self) -> Result<(LockerId, LockerInfo), Errno> {
@@ -120,6 +133,7 @@ impl<R: Host> Image<R> {
             }
 
             loop {
+                self.check_not_fenced()?;
                 let cookie = format!("{COOKIE}{}", self.client_id().handle);
                 match self.0.pool.lock_exclusive(self.header_name(), &lock(&cookie, TAG)).await {
                     Ok(()) | Err(Errno::EEXIST) => {
@@ -272,11 +286,12 @@ impl<R: Host> Image<R> {
 
         match self.0.pool.call_write(self.header_name(), "lock", "set_cookie", &input).await {
             Ok(()) => *owner.cookie.borrow_mut() = new,
+            Err(Errno::EBUSY) => self.lock_was_broken(),
             Err(_) => self.lost(),
         }
     }
 
-    /// Somebody took the lock away. The next write asks for it again.
+    /// The lock is gone. The next write asks for it again, unless this client is fenced.
     pub(crate) fn lost(&self) {
         if self.0.owner.held.replace(false) {
             self.rados().note(Note::Error, || format!("image {}: the lock is lost", self.title()));

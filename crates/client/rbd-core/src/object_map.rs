@@ -188,7 +188,7 @@ impl<R: Host> Image<R> {
             Ok(_) => {}
             // Somebody else owns the image now.
             Err(Errno::EBUSY | Errno::ESHUTDOWN) => {
-                self.lost();
+                self.lock_was_broken();
                 return Err(Errno::ESHUTDOWN);
             }
             Err(_) => self.distrust_map().await?,
@@ -359,7 +359,8 @@ impl<R: Host> Image<R> {
         };
 
         let written = written.await;
-        if written.is_err() {
+        let is_invalid = self.header().flags_at(snap) & flag::OBJECT_MAP_INVALID != 0;
+        if written.is_err() || is_invalid {
             self.distrust_map().await?;
         }
 

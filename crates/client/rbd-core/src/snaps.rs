@@ -1,12 +1,10 @@
 //! Snapshots of an image: taking, removing, protecting, going back.
 
-use crate::header::{LOCK, Rbd, Snap};
+use crate::header::{Rbd, Snap};
 use crate::names;
-use crate::notify::{NOTIFY, News, RequestId, read_response};
 use crate::state::Image;
 use crate::sync::{AT_ONCE, Boxed, each};
 use rados_core::{Host, Op, Pool};
-use types::lock::kind;
 use types::rbd::{SnapNamespace, feature, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
@@ -35,34 +33,6 @@ impl<R: Host> Image<R> {
             }
             self.quiesced(async || self.take_snap_alone(name, namespace).await).await.map(drop)
         })
-    }
-
-    /// Takes a snapshot by `take` while the image's users are at rest, and nothing else is done with it.
-    pub(crate) async fn quiesced(
-        &self,
-        take: impl AsyncFnOnce() -> Result<SnapId, Errno>,
-    ) -> Result<SnapId, Errno> {
-        let rest = self.quiesce().await?;
-        let done = match self.alone_with_header().await {
-            Ok(_alone) => take().await,
-            Err(e) => Err(e),
-        };
-        self.tell(News::Unquiesce(rest));
-
-        let id = done?;
-        self.tell_update().await;
-        Ok(id)
-    }
-
-    /// Lets file systems and the like come to rest. An error when one of them cannot.
-    async fn quiesce(&self) -> Result<RequestId, Errno> {
-        let id = RequestId { client: self.client_id(), request: u64::from(self.rados().now().nsec) + 1 };
-        let (_, replies) = self.0.pool.notify(self.header_name(), News::Quiesce(id).write(), NOTIFY).await;
-        let mut refused = replies.replies.values().filter_map(read_response).filter_map(Result::err);
-        match refused.find(|e| *e != Errno::EOPNOTSUPP) {
-            Some(e) => Err(e),
-            None => Ok(id),
-        }
     }
 
     /// Takes a snapshot when nothing else is done with the image.
@@ -102,22 +72,6 @@ impl<R: Host> Image<R> {
         })
     }
 
-    /// A change of the header that fails when we do not own the image any more.
-    pub(crate) fn guarded(&self) -> Op {
-        if !self.0.owner.is_held() {
-            return Op::write();
-        }
-
-        let cookie = self.0.owner.cookie();
-        let lock = rados_core::lock::Lock {
-            name: LOCK.into(),
-            cookie,
-            tag: "internal".into(),
-            ..Default::default()
-        };
-        Op::write().assert_locked(&lock, kind::EXCLUSIVE)
-    }
-
     /// Removes a snapshot. One with clones of version 2 stays for them, out of sight. EBUSY when it is
     /// protected.
     pub async fn snap_remove(&self, id: SnapId) -> Result<(), Errno> {
@@ -136,24 +90,26 @@ impl<R: Host> Image<R> {
                 }
 
                 let oid = self.header_name();
+                let kind = snap.info.namespace.kind;
                 let mut has_clones = snap.info.child_count > 0;
+                if kind == snap_ns::TRASH && has_clones {
+                    return Err(Errno::EBUSY);
+                }
 
-                // A peer that is reading the snapshot must see its end before its bytes go.
-                let may_be_read =
-                    snap.info.namespace.kind == snap_ns::USER && !header.mirror_snaps().is_empty();
-                if has_clones || may_be_read {
-                    if snap.info.namespace.kind == snap_ns::TRASH {
-                        return Err(Errno::EBUSY);
-                    }
+                // It loses its name before its bytes. From then on nobody clones it or rolls back to it, and a
+                // reader can see its end. A mirror snapshot has no such users.
+                let is_nameless = [snap_ns::TRASH, snap_ns::MIRROR].contains(&kind);
+                if has_clones || !(is_nameless || planted!(SnapshotSkipsTrash)) {
                     let op = self.guarded().rbd("snapshot_trash_add", |e| e.put(&id));
                     self.0.pool.operate(oid.clone(), op).await?;
-                    // The last clone may have gone meanwhile. It has left the snapshot to us then.
+
+                    // Only now does the number of its clones hold. One that goes later takes it along.
                     self.reload().await?;
                     has_clones = self.header().snap(id).map_or(true, |s| s.info.child_count > 0);
                 }
 
                 if !has_clones {
-                    if snap.info.namespace.kind == snap_ns::MIRROR {
+                    if kind == snap_ns::MIRROR {
                         self.remove_mirror_settings(id).await?;
                     }
                     self.unsnap_map(id).await?;

@@ -1,9 +1,10 @@
 //! Freeing the space that zeros take.
 
+use crate::directory;
 use crate::header::Rbd;
 use crate::state::Image;
 use crate::sync::{AT_ONCE, each};
-use rados_core::{Host, Op, op};
+use rados_core::{Host, Op};
 use std::cell::Cell;
 use types::Errno;
 
@@ -42,19 +43,26 @@ impl<R: Host> Image<R> {
             Err(e) => return Err(e),
         }
 
-        self.will_exist(object..object + 1).await?;
+        // An empty object still hides the parent's bytes. Any other goes in the same call, since a client
+        // without the lock may write at any moment.
+        let may_go = !self.is_shared(object);
         let punch = Op::write().rbd("sparsify", |e| {
             e.u64(piece);
-            e.bool(false);
+            e.bool(may_go && !planted!(SparsifyRemovesLater));
         });
-        data.operate(name.clone(), punch).await?;
-        let (size, _) = op::stat(&data.operate(name, Op::read().stat()).await?.output(0))?;
 
-        // An empty object still hides the parent's bytes.
-        if size == 0 && !self.is_shared(object) {
-            self.remove_objects(object..object + 1).await
-        } else {
-            Ok(())
+        let objects = object..object + 1;
+        self.will_exist(objects.clone()).await?;
+        directory::ignore(Errno::ENOENT, self.change_object(object, punch).await)?;
+
+        match data.stat(name).await {
+            Ok((0, _)) if may_go && planted!(SparsifyRemovesLater) => self.remove_objects(objects).await,
+            Ok(_) => Ok(()),
+            Err(Errno::ENOENT) => {
+                self.will_go(objects.clone()).await?;
+                self.are_gone(objects).await
+            }
+            Err(e) => Err(e),
         }
     }
 }

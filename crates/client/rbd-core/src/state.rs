@@ -104,6 +104,10 @@ pub(crate) struct Inner<R: Host> {
     pub has_cache: bool,
     pub cache: Cache<Inside<R>>,
     pub watch: RefCell<Option<Watched>>,
+    /// When a request left that found the watch alive (`lease`).
+    pub lease_start: Cell<Utime>,
+    pub renewing: Gate,
+    pub is_fenced: Cell<bool>,
     pub owner: Ownership,
     pub map: ObjectMap,
     /// Somebody said something about the lock, or the header.

@@ -163,13 +163,14 @@ impl<R: Host> Image<R> {
             self.copy_up(x.object).await.map_err(plain)?;
         }
 
+        self.renew_lease().await.map_err(plain)?;
         let object = self.object_name(x.object);
         let at = x.offset;
         let request =
             self.0.data.borrow().request(object, Op::write().cmp_ext(at, expected).write_at(at, bytes));
         match self.rados().ask(request).await.result {
             r if r <= -4095 => Err((Errno::EILSEQ, u64::from((-4095 - r).unsigned_abs()))),
-            r if r < 0 => Err(plain(Errno::new(-r))),
+            r if r < 0 => self.note_fence(Err(Errno::new(-r))).map_err(plain),
             _ => Ok(()),
         }
     }
@@ -183,7 +184,7 @@ impl<R: Host> Image<R> {
         work: impl Fn(&'a Image<R>, Extent) -> Boxed<'a, Result<(), Errno>>,
     ) -> Result<(), Errno> {
         let _flight = self.0.flights.begin();
-        let _pass = self.writing().await?;
+        let _pass = self.note_fence(self.writing().await)?;
         let (offset, length) = self.image_range(offset, length)?;
         self.touch(true);
 
@@ -199,8 +200,9 @@ impl<R: Host> Image<R> {
     }
 
     pub(crate) async fn change_object(&self, object: u64, op: Op) -> Result<(), Errno> {
+        self.renew_lease().await?;
         let request = self.0.data.borrow().request(self.object_name(object), op);
-        self.rados().ask(request).await.checked().map(drop)
+        self.note_fence(self.rados().ask(request).await.checked().map(drop))
     }
 
     /// Changes one object that exists afterwards.
@@ -258,9 +260,10 @@ impl<R: Host> Image<R> {
 
         // The snapshots shall have the bytes, too: so they are written as if there was no snapshot yet.
         self.mark_in_snaps(object).await?;
+        self.renew_lease().await?;
         let mut request = self.0.data.borrow().request(self.object_name(object), copy);
         request.snapc = SnapContext::default();
-        self.rados().ask(request).await.checked()?;
+        self.note_fence(self.rados().ask(request).await.checked())?;
         if op.ops.is_empty() { Ok(()) } else { self.change_object(object, op).await }
     }
 

@@ -89,6 +89,8 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         tests("sim-pg", "osd", "osd/pg", "xtask test pg -- --include-ignored", 100),
         tests("sim-store", "osd", "osd/store-core", "xtask test store-core", 60),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 60).built(),
+        seeds("sim-rbd", "client", "testing/rbd-sim", "xtask sim --rbd", 60).built(),
+        seeds("sim-rbd-planted", "client", "testing/rbd-sim", "xtask sim --rbd --inject all", 60).built(),
         seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3", 50).built(),
         seeds("sim-s3-planted", "gateway", "testing/s3-sim", "xtask sim --s3 --inject all", 30).built(),
         tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 20),

@@ -36,6 +36,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         seeds("sim-cruel", "osd", "testing/sim", "xtask sim --cruel --seeds 4 --threads 1", 15).built(),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs --seeds 8", 6).built(),
         seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3 --seeds 15", 6).built(),
+        seeds("sim-rbd", "client", "testing/rbd-sim", "xtask sim --rbd --seeds 30", 10).built(),
         torture("torture", "osd", "xtask torture --short", 55, 1.0).built(),
         Job::new("deploy", "tools", "xtask deploy --short cloud", 90, 0.6)
             .running(PROGRAM)

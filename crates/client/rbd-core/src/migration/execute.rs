@@ -105,6 +105,7 @@ impl<R: Host> Image<R> {
         let all = self.migration_source().map_or(0, |source| source.objects);
         let work = async |object| {
             let _pass = self.reading().await?;
+            self.renew_lease().await?;
             if !self.may_write_now() {
                 return Err(Errno::new(ERESTART));
             }

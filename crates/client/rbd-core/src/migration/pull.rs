@@ -189,10 +189,11 @@ impl<R: Host> Image<R> {
     /// Changes an object as if `seq` was the newest snapshot, unless it has seen that one.
     async fn write_state(&self, object: u64, seq: SnapId, op: Op) -> Result<(), Errno> {
         let op = Op { ops: [guard(seq, NOT_SEEN).ops, op.ops].concat(), ..op };
+        self.renew_lease().await?;
         let mut request = self.0.data.borrow().request(self.object_name(object), op);
         let snaps = self.header().snaps.keys().rev().copied().filter(|s| *s <= seq).collect();
         request.snapc = SnapContext { seq, snaps };
-        match self.rados().ask(request).await.checked() {
+        match self.note_fence(self.rados().ask(request).await.checked()) {
             Ok(_) | Err(Errno::ERANGE | Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),
         }

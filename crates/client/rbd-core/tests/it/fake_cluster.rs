@@ -39,7 +39,7 @@ struct Inner {
     rng: RefCell<Rng>,
     pending: RefCell<VecDeque<(Ask, Slot<Answer>)>>,
     tasks: RefCell<Vec<Task>>,
-    time: Cell<u32>,
+    time: Cell<Utime>,
     options: RefCell<BTreeMap<String, String>>,
     /// Changes of data are answered when nothing else is asked.
     is_slow: Cell<bool>,
@@ -67,7 +67,7 @@ impl FakeCluster {
             rng: RefCell::new(Rng::new(seed)),
             pending: RefCell::default(),
             tasks: RefCell::default(),
-            time: Cell::new(1000),
+            time: Cell::new(Utime::from_secs(1000)),
             options: RefCell::default(),
             is_slow: Cell::new(false),
         }))
@@ -129,7 +129,7 @@ impl FakeCluster {
 
     /// Moves this client's clock forward.
     pub fn advance(&self, seconds: u32) {
-        self.0.time.set(self.0.time.get() + seconds);
+        self.0.time.set(self.0.time.get() + Duration::from_secs(seconds.into()));
     }
 
     /// Sets an option of the client.
@@ -221,7 +221,13 @@ impl Cluster {
         calls.iter().map(alone).collect()
     }
 
-    fn answer(&mut self, request: Ask) -> Answer {
+    fn answer(&mut self, mut request: Ask) -> Answer {
+        // The OSD does not hear of watches here, so it could not answer their pings.
+        request.ops.retain(|op| op.code != OpCode::WATCH);
+        if request.ops.is_empty() {
+            return Answer::default();
+        }
+
         let name = std::str::from_utf8(&request.object.name).expect("names of images are text");
         let name = &if request.object.locator.pool == OTHER_POOL {
             format!("other/{name}")
@@ -299,8 +305,8 @@ impl Rados for FakeCluster {
     }
 
     fn now(&self) -> Utime {
-        self.0.time.set(self.0.time.get() + 1);
-        Utime::from_secs(self.0.time.get())
+        self.0.time.set(self.0.time.get() + Duration::from_millis(1));
+        self.0.time.get()
     }
 
     fn sleep(&self, _: Duration) -> impl Future<Output = ()> {

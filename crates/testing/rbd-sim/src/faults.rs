@@ -1,0 +1,50 @@
+//! What befalls a client when it sends a request.
+
+use crate::world::{MS, SECOND};
+use rng::Rng;
+use std::cell::Cell;
+
+/// Below a notify's timeout, above it, around a watch's, and above a watch's and a short fence's together.
+const DURATIONS: [u64; 7] =
+    [100 * MS, 2 * SECOND, 7 * SECOND, 14 * SECOND, 28 * SECOND, 45 * SECOND, 150 * SECOND];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// The process stands still. What it has sent still arrives.
+    Freeze,
+    /// The process runs, and its messages wait in both directions.
+    CutOff,
+    Death,
+}
+
+/// One fault of one client.
+pub(crate) struct Outage {
+    pub fault: Fault,
+    pub duration: u64,
+    /// The OSD closes the session, as at its restart. Notifies that were on their way are lost.
+    pub ends_session: bool,
+}
+
+pub(crate) struct Faults {
+    /// Of the requests that a fault follows.
+    pub permille: Cell<u64>,
+    kinds: Vec<Fault>,
+}
+
+impl Faults {
+    pub fn new(rng: &mut Rng) -> Faults {
+        let mut kinds = vec![Fault::Freeze, Fault::CutOff, Fault::Death];
+        kinds.retain(|_| rng.chance(700));
+        Faults { permille: Cell::new(0), kinds }
+    }
+
+    pub fn draw(&self, rng: &mut Rng) -> Option<Outage> {
+        if self.kinds.is_empty() || !rng.chance(self.permille.get()) {
+            return None;
+        }
+
+        let fault = *rng.pick(&self.kinds);
+        let duration = *rng.pick(&DURATIONS);
+        Some(Outage { fault, duration, ends_session: rng.chance(500) })
+    }
+}

@@ -1,0 +1,171 @@
+//! What the clients do. Each run draws a few kinds of actions, so that these meet each other often.
+
+use crate::actions;
+use crate::client::Client;
+use crate::handle::Handle;
+use crate::model::{BLOCK, ImageModel, Model};
+use crate::world::{MS, SECOND};
+use rados_core::Rados;
+use rng::Rng;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+use types::Errno;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    Write,
+    Read,
+    Flush,
+    Discard,
+    Resize,
+    CreateSnapshot,
+    ReadSnapshot,
+    RemoveSnapshot,
+    Protect,
+    CreateProtected,
+    UnprotectAndRemove,
+    Rollback,
+    /// With the clone's format.
+    Clone(u8),
+    Flatten,
+    Sparsify,
+    ToggleFeature,
+    RebuildObjectMap,
+    SnapshotGroup,
+    RollGroupBack,
+    RemoveGroupSnapshot,
+    TrashAndRestore,
+    RemoveImage,
+}
+
+/// Every run has these.
+const COMMON: [(Action, usize); 4] =
+    [(Action::Write, 8), (Action::Read, 3), (Action::Flush, 2), (Action::CreateSnapshot, 2)];
+
+/// A run has all of a line or none.
+const THEMES: [&[Action]; 12] = [
+    &[Action::Discard, Action::Discard],
+    &[Action::Resize],
+    &[Action::ReadSnapshot],
+    &[Action::RemoveSnapshot, Action::RemoveSnapshot],
+    &[Action::Rollback],
+    &[Action::CreateProtected, Action::Protect, Action::Clone(1), Action::UnprotectAndRemove],
+    &[Action::Clone(2), Action::RemoveSnapshot],
+    &[Action::Flatten],
+    &[Action::Sparsify, Action::Sparsify],
+    &[Action::ToggleFeature, Action::RebuildObjectMap],
+    &[Action::SnapshotGroup, Action::RollGroupBack, Action::RemoveGroupSnapshot],
+    &[Action::TrashAndRestore, Action::RemoveImage],
+];
+
+pub(crate) struct Workload {
+    pub model: Model,
+    /// The actions that are still to be begun.
+    pub budget: Cell<u64>,
+    actions: Vec<Action>,
+    pause_max: u64,
+}
+
+impl Workload {
+    pub fn new(rng: &mut Rng) -> Workload {
+        let mut actions: Vec<Action> =
+            COMMON.iter().flat_map(|(action, weight)| vec![*action; *weight]).collect();
+        let share = *rng.pick(&[200, 350, 600]);
+        for theme in THEMES {
+            if rng.chance(share) {
+                actions.extend(theme.repeat(*rng.pick(&[1, 1, 5])));
+            }
+        }
+
+        let pause_max = *rng.pick(&[MS, 20 * MS, 3 * SECOND]);
+        Workload { model: Model::default(), budget: Cell::new(rng.range(60, 200)), actions, pause_max }
+    }
+
+    pub fn has_group(&self) -> bool {
+        self.actions.contains(&Action::SnapshotGroup)
+    }
+
+    /// The life of one process: it opens an image, works with it for a while, and closes it.
+    pub async fn serve(self: Rc<Self>, client: Client) {
+        let world = client.world().clone();
+        while self.budget.get() > 0 {
+            let image = self.draw_image(&client);
+            let has_cache = world.draw(|rng| rng.chance(300));
+            let mut handle = None;
+
+            for _ in 0..world.draw(|rng| *rng.pick(&[1, 4, 20])) {
+                self.budget.set(self.budget.get().saturating_sub(1));
+                client.sleep(Duration::from_nanos(world.draw(|rng| rng.below(self.pause_max)))).await;
+
+                let action = world.draw(|rng| *rng.pick(&self.actions));
+                world.trace(|| format!("{client}: {action:?} on {}", image.name));
+                let result = self.act(&client, action, &image, &mut handle, has_cache).await;
+
+                world.trace(|| format!("{client}: {action:?} on {} gives {result:?}", image.name));
+                world.count(&format!("{action:?}: {}", if result.is_ok() { "done" } else { "failed" }));
+            }
+
+            if let Some(handle) = handle {
+                let result = handle.close().await;
+                world.trace(|| format!("{client}: closing {} gives {result:?}", image.name));
+            }
+            if world.is_blocklisted(&client.addr()) {
+                return;
+            }
+        }
+    }
+
+    fn draw_image(&self, client: &Client) -> Rc<ImageModel> {
+        let images = self.model.images.borrow();
+        let is_drawn = |image: &&Rc<ImageModel>| {
+            let permille = if image.removals.get() == 0 { 400 } else { 50 };
+            client.world().draw(|rng| rng.chance(permille))
+        };
+        images.iter().rev().find(is_drawn).unwrap_or(&images[0]).clone()
+    }
+
+    async fn act(
+        &self,
+        client: &Client,
+        action: Action,
+        image: &Rc<ImageModel>,
+        handle: &mut Option<Handle>,
+        has_cache: bool,
+    ) -> Result<(), Errno> {
+        let all = &self.model;
+        match action {
+            Action::SnapshotGroup => return actions::snapshot_group(client, all).await,
+            Action::RollGroupBack => return actions::roll_group_back(client, all).await,
+            Action::RemoveGroupSnapshot => return actions::remove_group_snapshot(client, all).await,
+            Action::TrashAndRestore => return actions::trash_and_restore(client, image).await,
+            Action::RemoveImage => return actions::remove_image(client, image).await,
+            _ => {}
+        }
+
+        let handle = match handle {
+            Some(handle) => handle,
+            None => handle.insert(Handle::open(client, image, has_cache).await?),
+        };
+        match action {
+            Action::Write => handle.write(all).await,
+            Action::Read => handle.read().await,
+            Action::Flush => handle.flush().await,
+            Action::Discard => handle.discard().await,
+            Action::Resize => handle.resize().await,
+            Action::CreateSnapshot => handle.create_snapshot(all).await.map(drop),
+            Action::ReadSnapshot => handle.read_snapshot().await,
+            Action::RemoveSnapshot => handle.remove_snapshot().await,
+            Action::CreateProtected => handle.create_protected(all).await,
+            Action::Protect => handle.protect().await,
+            Action::UnprotectAndRemove => handle.unprotect_and_remove().await,
+            Action::Rollback => handle.rollback().await,
+            Action::Clone(format) => handle.clone_snapshot(all, format).await,
+            Action::Flatten => handle.image.flatten(|_, _| ()).await,
+            Action::Sparsify => handle.image.sparsify(BLOCK, |_, _| ()).await,
+            Action::ToggleFeature => handle.toggle_feature().await,
+            Action::RebuildObjectMap => handle.rebuild_object_map().await,
+            _ => unreachable!("{action:?} needs no open image"),
+        }
+    }
+}
