@@ -458,6 +458,7 @@ pub async fn snap_remove<R: Host>(pool: &Pool<R>, group: &str, snap: &GroupSnap)
     for id in ids {
         let remove = async |images: &[Image<R>]| {
             for image in images {
+                image.finish_snap_removals().await?;
                 let found =
                     image.header().snaps.values().find(|s| s.info.namespace == namespace).map(|s| s.info.id);
                 if let Some(id) = found {

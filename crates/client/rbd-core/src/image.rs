@@ -11,7 +11,7 @@ use crate::dirty::Cache;
 use crate::header::Header;
 use crate::state::{Access, Image, Inner, Migrating, ObjectMap, Open, Ownership};
 use crate::sync::{Alone, Boxed, Flights, Gate, Pass, Signal, all};
-use crate::{ids, mirror, names};
+use crate::{directory, ids, mirror, names};
 use rados_core::{Follower, Host, Note, Pool, WatchEvent, Watched};
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -179,6 +179,8 @@ impl<R: Host> Image<R> {
     /// Lets the lock go and ends the watch. All that was submitted before is finished first; its error is
     /// returned.
     pub async fn close(&self) -> Result<(), Errno> {
+        // Cached writes may still need a new watch for their lease.
+        self.0.flights.land().await;
         if self.0.closed.replace(true) {
             return Ok(());
         }
@@ -421,7 +423,8 @@ impl<R: Host> Image<R> {
         }
 
         loop {
-            self.renew_lease().await?;
+            // A lock that was broken without a fence is asked for again below.
+            directory::ignore(Errno::EBUSY, self.renew_lease().await)?;
             let pass = self.reading().await?;
             check_features(&self.0.header.borrow(), KNOWN)?;
             if !self.is_open_side(true) {
@@ -491,7 +494,7 @@ impl<R: Host> Image<R> {
     async fn watch(&self) -> Result<(), Errno> {
         let watched = self.0.pool.watch(self.header_name(), Duration::ZERO).await?;
         *self.0.watch.borrow_mut() = Some(watched.clone());
-        self.rados().spawn(listen(Rc::downgrade(&self.0), watched));
+        self.rados().spawn(listen(self.rados().clone(), Rc::downgrade(&self.0), watched));
         Ok(())
     }
 
@@ -520,9 +523,10 @@ fn check_features(header: &Header, known: u64) -> Result<(), Errno> {
 }
 
 /// Hears what others say, for as long as the image is open.
-async fn listen<R: Host>(image: Weak<Inner<R>>, watched: Watched) {
+async fn listen<R: Host>(rados: R, image: Weak<Inner<R>>, watched: Watched) {
     while let Some(event) = watched.next().await {
-        let Some(image) = image.upgrade().map(Image) else { return };
+        // The watch of an image that was dropped without `close` would hold up every snapshot.
+        let Some(image) = image.upgrade().map(Image) else { return rados.forget(watched.id) };
         match event {
             WatchEvent::Notified { notify, payload, .. } => image.heard(notify, &payload),
             WatchEvent::Lost(_) => return image.watch_again().await,

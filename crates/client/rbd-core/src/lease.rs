@@ -12,7 +12,7 @@ use messages::ops::{Watch, watch_op};
 use messages::{OpCode, OsdOp};
 use rados_core::{Host, Note, Op};
 use std::time::Duration;
-use types::Errno;
+use types::{Errno, Utime};
 
 /// Well below the 30 s for which an OSD keeps a silent watch (`osd_client_watch_timeout`).
 const LEASE: Duration = Duration::from_secs(20);
@@ -22,10 +22,13 @@ const RETRY: Duration = Duration::from_millis(200);
 impl<R: Host> Image<R> {
     /// True when a change may be sent at once.
     pub(crate) fn has_lease(&self) -> bool {
-        !self.0.is_fenced.get() && self.rados().now().since(self.0.lease_start.get()) < LEASE
+        // A clock that has gone back says nothing about the time that has passed.
+        let start = self.0.lease_start.get();
+        !self.0.is_fenced.get() && (start..start + LEASE).contains(&self.rados().now())
     }
 
-    /// Waits until a change may be sent. ESHUTDOWN for a client that was fenced.
+    /// Waits until a change may be sent. ESHUTDOWN for a client that was fenced, and EBUSY if its lock was
+    /// broken without a fence.
     pub(crate) async fn renew_lease(&self) -> Result<(), Errno> {
         // A handle for reading has no watch.
         if self.has_lease() || self.0.read_only {
@@ -35,6 +38,7 @@ impl<R: Host> Image<R> {
     }
 
     async fn renew_expired_lease(&self) -> Result<(), Errno> {
+        let began = self.rados().now();
         let _one = self.0.renewing.enter_alone().await;
         while !self.has_lease() {
             self.check_not_fenced()?;
@@ -49,8 +53,9 @@ impl<R: Host> Image<R> {
                 }
                 Err(Errno::EBUSY) if cookie == self.0.owner.cookie() => {
                     self.lock_was_broken();
-                    return Err(Errno::ESHUTDOWN);
+                    return self.check_not_fenced().and(Err(Errno::EBUSY));
                 }
+                Err(Errno::ETIMEDOUT) if self.is_overdue(began) => return Err(Errno::ETIMEDOUT),
                 Err(Errno::EBUSY | Errno::ENOTCONN | Errno::ETIMEDOUT) if !self.0.closed.get() => {
                     self.rados().sleep(RETRY).await;
                 }
@@ -58,6 +63,12 @@ impl<R: Host> Image<R> {
             }
         }
         Ok(())
+    }
+
+    /// ETIMEDOUT is also how an OSD says that a watch is not connected, so only the time shows a timeout.
+    fn is_overdue(&self, began: Utime) -> bool {
+        let timeout: f64 = self.rados().option("rados_osd_op_timeout").parse().unwrap_or(0.0);
+        timeout > 0.0 && self.rados().now().since(began).as_secs_f64() >= timeout
     }
 
     /// Checks the lock if we have it, and pings the watch.

@@ -187,9 +187,9 @@ impl<R: Host> Image<R> {
         match self.0.pool.operate(self.map_name(), op).await {
             Ok(_) => {}
             // Somebody else owns the image now.
-            Err(Errno::EBUSY | Errno::ESHUTDOWN) => {
+            Err(e @ (Errno::EBUSY | Errno::ESHUTDOWN)) => {
                 self.lock_was_broken();
-                return Err(Errno::ESHUTDOWN);
+                return self.check_not_fenced().and(self.note_fence(Err(e)));
             }
             Err(_) => self.distrust_map().await?,
         }

@@ -1,5 +1,6 @@
 //! Snapshots of an image: taking, removing, protecting, going back.
 
+use crate::directory::ignore;
 use crate::header::{Rbd, Snap};
 use crate::names;
 use crate::state::Image;
@@ -96,12 +97,12 @@ impl<R: Host> Image<R> {
                     return Err(Errno::EBUSY);
                 }
 
-                // It loses its name before its bytes. From then on nobody clones it or rolls back to it, and a
-                // reader can see its end. A mirror snapshot has no such users.
+                // It loses its name before its bytes. From then on nobody clones it or rolls back to it, and
+                // a reader can see its end. A mirror snapshot has no such users.
                 let is_nameless = [snap_ns::TRASH, snap_ns::MIRROR].contains(&kind);
                 if has_clones || !(is_nameless || planted!(SnapshotSkipsTrash)) {
                     let op = self.guarded().rbd("snapshot_trash_add", |e| e.put(&id));
-                    self.0.pool.operate(oid.clone(), op).await?;
+                    ignore(Errno::EEXIST, self.0.pool.operate(oid.clone(), op).await.map(drop))?;
 
                     // Only now does the number of its clones hold. One that goes later takes it along.
                     self.reload().await?;
@@ -128,6 +129,17 @@ impl<R: Host> Image<R> {
             self.tell_update().await;
             Ok(())
         })
+    }
+
+    /// Removes the snapshots that an interrupted removal has left in the trash. They have no name any more,
+    /// so whoever repeats a removal by name calls this, too.
+    pub async fn finish_snap_removals(&self) -> Result<(), Errno> {
+        for Snap { info, .. } in self.snaps().await? {
+            if info.namespace.kind == snap_ns::TRASH && info.child_count == 0 {
+                ignore(Errno::ENOENT, self.snap_remove(info.id).await)?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes the users' snapshots that `goes` picks, protected or not, and those that a crash left in the

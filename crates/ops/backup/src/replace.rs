@@ -299,6 +299,7 @@ pub async fn replace(
 pub async fn remove_snapshots(pool: &Pool<Local>, id: &str, prefix: &str) -> Result<(), Errno> {
     let image = LocalImage::open_id(pool, id, &Open::default()).await?;
     let removed = async {
+        image.finish_snap_removals().await?;
         for Snap { info, protection, .. } in image.snaps().await? {
             if info.namespace.kind != snap_ns::USER || !info.name.starts_with(prefix) {
                 continue;

@@ -3,10 +3,10 @@
 use crate::client::Client;
 use crate::handle::read_snapshot;
 use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model};
-use rbd_core::{Image, Open, directory};
+use rbd_core::{Image, Open, Snap, directory};
 use std::time::Duration;
 use types::Errno;
-use types::rbd::feature;
+use types::rbd::{feature, snap_ns};
 
 pub(crate) async fn audit(client: &Client, all: &Model) -> Result<(), String> {
     let images = all.images.borrow().clone();
@@ -26,6 +26,7 @@ pub(crate) async fn audit(client: &Client, all: &Model) -> Result<(), String> {
             opened.acquire().await.map_err(|errno| fail("cannot be locked", errno))?;
             check_bytes(client, &image, &opened).await?;
         }
+        finish_removals(&opened).await.map_err(|errno| fail("keeps a removed snapshot", errno))?;
         opened.close().await.map_err(|errno| fail("does not close", errno))?;
 
         let snapshots = image.snapshots.borrow().clone();
@@ -39,6 +40,13 @@ pub(crate) async fn audit(client: &Client, all: &Model) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+async fn finish_removals(image: &Image<Client>) -> Result<(), Errno> {
+    image.finish_snap_removals().await?;
+
+    let is_left = |snap: &Snap| snap.info.namespace.kind == snap_ns::TRASH && snap.info.child_count == 0;
+    if image.snaps().await?.iter().any(is_left) { Err(Errno::ENOTEMPTY) } else { Ok(()) }
 }
 
 /// Repeats what an interrupted way through the trash has left undone.

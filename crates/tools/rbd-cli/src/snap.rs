@@ -189,6 +189,8 @@ async fn free(image: &LocalImage, id: SnapId) -> Result<(), Errno> {
 pub async fn purge(call: &Call) -> Done {
     let names = image_or_id(call)?;
     call.with_image(&names, false, async |image| {
+        image.finish_snap_removals().await.tried("rbd: removing snaps failed")?;
+
         let header = image.header();
         let snaps = header.snaps.values().filter(|s| s.info.namespace.kind == snap_ns::USER);
         let (free, kept): (Vec<_>, Vec<_>) = snaps.partition(|s| s.protection == protection::UNPROTECTED);

@@ -143,7 +143,7 @@ async fn check_source<R: Host>(
     how: &Create,
     flatten: bool,
 ) -> Result<(), Error> {
-    source.refresh().await?;
+    source.finish_snap_removals().await?;
     let header = source.header();
     if source.mirror().await?.is_some() {
         return refuse(Errno::EOPNOTSUPP, MIRRORED);

@@ -250,7 +250,7 @@ pub async fn with<R: Host, T>(
 
 /// Removes a user's snapshot. Clones of it keep what they share.
 pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fail> {
-    image.refresh().await.at(name)?;
+    image.finish_snap_removals().await.at(name)?;
     let Ok(snap) = image.header().user_snap(name).cloned() else { return Ok(()) };
     if snap.protection != protection::UNPROTECTED {
         match image.snap_unprotect(name).await {

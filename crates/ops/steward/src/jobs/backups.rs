@@ -73,6 +73,7 @@ fn has_local_disk(resource: &Resource) -> bool {
 
 /// Removes an image's snapshots whose names are obsolete.
 async fn remove_snapshots(image: &LocalImage, is_obsolete: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+    image.finish_snap_removals().await.context("cannot finish the removal of a snapshot")?;
     for snap in image.snaps().await? {
         if !is_obsolete(&snap.info.name) {
             continue;

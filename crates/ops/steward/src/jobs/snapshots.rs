@@ -168,6 +168,9 @@ impl Series {
         with_images(&cluster.rados, image_specs, async |images| {
             let image = &images[0];
             let mut rotation = Rotation::default();
+            if let Err(error) = image.finish_snap_removals().await {
+                rotation.note_removal(Err(error.into()));
+            }
 
             let mut taken = Ok(());
             for _ in 0..2 {
