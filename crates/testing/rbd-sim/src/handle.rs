@@ -142,7 +142,7 @@ pub(crate) async fn read_snapshot(
     let image = Image::open_id(&client.pool(), &model.id, &how).await?;
     let bytes: Bytes = image.read(0, BLOCKS_MAX * BLOCK).await?;
 
-    // The OSDs give zeros for a removed snapshot, so its reader must look afterwards whether it is still there.
+    // The OSDs give zeros for a removed snapshot, so its reader must check afterwards that it remains.
     let header = Header::load(image.pool(), image.id(), true).await?;
     if header.snap(image.snap())?.info.namespace.kind == snap_ns::TRASH {
         return Err(Errno::ENOENT);

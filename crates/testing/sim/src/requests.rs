@@ -195,7 +195,7 @@ impl World {
         let snapc =
             SnapContext { seq: SnapId(req.snap_seq), snaps: req.snaps.iter().copied().map(SnapId).collect() };
 
-        // Deletions free space, however full the cluster is. In a cruel run they keep their place in the order.
+        // Deletions free space, however full the cluster is. In a cruel run they keep their order.
         let deletes = matches!(ops[..], [OsdOp { code: OpCode::DELETE, .. }]);
         let force = if deletes && !self.opts.cruel { OsdFlags::FULL_FORCE } else { OsdFlags(0) };
         let snap = if let [Act::Rollback(snap)] = req.acts[..] { Some(snap) } else { None };
