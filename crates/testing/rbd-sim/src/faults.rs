@@ -1,6 +1,6 @@
 //! What befalls a client when it sends a request.
 
-use crate::world::{MS, SECOND};
+use crate::clock::{MS, SECOND};
 use rng::Rng;
 use std::cell::Cell;
 

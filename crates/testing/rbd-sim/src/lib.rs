@@ -7,12 +7,14 @@
 mod actions;
 mod audit;
 mod client;
+mod clock;
 mod faults;
 mod handle;
 mod model;
 mod monitor;
 mod osd;
 mod register;
+mod requests;
 mod run;
 mod tasks;
 mod workload;

@@ -1,13 +1,9 @@
 //! One OSD with all objects in memory: the real operations, classes and watches, without a PG around them.
 
-use crate::client::Client;
-use crate::world::World;
-use messages::osd_op::OpReply;
-use messages::{OpCode, OsdFlags, OsdOp};
+use messages::{OsdFlags, OsdOp};
 use osd_ops::testing::Harness;
 use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
 use osd_ops::{OpEnv, OpOutcome, SessionId, WatchKey};
-use rados_core::{Answer, Ask};
 use std::collections::BTreeSet;
 use types::{
     EVersion, EntityAddr, EntityName, Epoch, Errno, HObject, OsdId, ReqId, SnapContext, SnapId, Utime,
@@ -20,16 +16,16 @@ pub(crate) struct Osd {
 }
 
 /// Where a request comes from, and what it says beside its operations.
-struct Envelope {
-    origin: WatchOrigin,
-    now: Utime,
-    flags: OsdFlags,
-    snap: SnapId,
-    snapc: SnapContext,
+pub(crate) struct Envelope {
+    pub origin: WatchOrigin,
+    pub now: Utime,
+    pub flags: OsdFlags,
+    pub snap: SnapId,
+    pub snapc: SnapContext,
 }
 
 impl Osd {
-    fn execute(&mut self, envelope: &Envelope, oid: &HObject, ops: &[OsdOp]) -> Result<OpOutcome, Errno> {
+    pub fn execute(&mut self, envelope: &Envelope, oid: &HObject, ops: &[OsdOp]) -> Result<OpOutcome, Errno> {
         let Harness { store, coll, limits, .. } = &self.objects;
         let class = osd_ops::admit(&oid.at(envelope.snap), envelope.flags, ops, limits)?;
         let head = osd_ops::load_object_context(store, *coll, oid)?;
@@ -102,59 +98,4 @@ impl Osd {
     pub fn trim(&mut self, snap: SnapId, removed: &BTreeSet<SnapId>) {
         self.objects.trim(snap, &|other| removed.contains(&other));
     }
-}
-
-impl World {
-    pub(crate) fn run_on_osd(&self, client: &Client, ask: Ask) -> Answer {
-        let name = String::from_utf8_lossy(&ask.object.name).into_owned();
-        let summary = || format!("{client}: {name} at {} {}", ask.snap, describe(&ask));
-
-        let outcome = self.outcome_of(client, &Harness::oid(&name), &ask);
-        self.trace(|| format!("    {} = {}", summary(), outcome.result));
-
-        let mut replies = Vec::new();
-        for (op, result) in ask.ops.into_iter().zip(outcome.ops) {
-            replies.push(OpReply { op: OsdOp { data: result.out, ..op }, rval: result.rval });
-        }
-        Answer { result: outcome.result, ops: replies, user_version: outcome.user_version, by_replica: false }
-    }
-
-    fn outcome_of(&self, client: &Client, oid: &HObject, ask: &Ask) -> OpOutcome {
-        let refuse = |errno: Errno| OpOutcome { result: errno.negated(), ..OpOutcome::default() };
-        if self.is_blocklisted(&client.addr()) {
-            return refuse(Errno::ESHUTDOWN);
-        }
-
-        let mut snapc = ask.snapc.clone();
-        osd_ops::filter_snapc(&mut snapc, |snap| self.monitor.borrow().removed_snaps.contains(&snap));
-        let origin = WatchOrigin { session: client.session(), who: client.name(), addr: client.addr() };
-        let envelope = Envelope { origin, now: self.utime(), flags: ask.flags, snap: ask.snap, snapc };
-
-        let mut osd = self.osd.borrow_mut();
-        let mut outcome = osd.execute(&envelope, oid, &ask.ops).unwrap_or_else(refuse);
-        let changes = std::mem::take(&mut outcome.watch);
-        let effects = osd.watches.apply(envelope.now, oid, outcome.user_version, &origin, changes);
-        drop(osd);
-
-        self.carry_out(effects);
-        outcome
-    }
-}
-
-/// The operations of a request, for the trace.
-fn describe(ask: &Ask) -> String {
-    let mut words = Vec::new();
-    for op in ask.ops.iter().take(3) {
-        if op.code == OpCode::CALL {
-            let names = op.data.iter().take_while(|byte| byte.is_ascii_lowercase() || **byte == b'_');
-            words.push(names.map(|byte| char::from(*byte)).collect());
-        } else {
-            words.push(format!("{:?}", op.code));
-        }
-    }
-
-    if ask.snapc.seq != SnapId(0) {
-        words.push(format!("after snapshot {}", ask.snapc.seq));
-    }
-    words.join(" ")
 }

@@ -3,7 +3,8 @@
 //! Every write has a stamp of its own, and 0 stands for zeros. A read may give the stamp of any change that
 //! began before its end, unless a later change had surely replaced that before its start.
 
-use crate::world::{LATENCY_MAX, World};
+use crate::clock::LATENCY_MAX;
+use crate::world::World;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

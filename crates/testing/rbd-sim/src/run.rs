@@ -3,9 +3,10 @@
 use crate::actions::draw_create;
 use crate::audit::audit;
 use crate::client::Client;
+use crate::clock::SECOND;
 use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model};
 use crate::workload::Workload;
-use crate::world::{SECOND, World};
+use crate::world::World;
 use rbd_core::planted::{self, Planted};
 use rbd_core::{directory, group};
 use std::cell::Cell;
@@ -55,7 +56,7 @@ struct Run {
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Report {
     planted::plant(options.planted);
-    let world = Rc::new(World::new(seed, options));
+    let world = Rc::new(World::new(seed, options.trace));
     let workload = Rc::new(world.draw(Workload::new));
     let run = Run { world: world.clone(), workload, last_global_id: Cell::new(0) };
 

@@ -2,9 +2,9 @@
 
 use crate::actions;
 use crate::client::Client;
+use crate::clock::{MS, SECOND};
 use crate::handle::Handle;
 use crate::model::{BLOCK, ImageModel, Model};
-use crate::world::{MS, SECOND};
 use rados_core::Rados;
 use rng::Rng;
 use std::cell::Cell;

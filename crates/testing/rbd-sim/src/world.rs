@@ -1,10 +1,10 @@
 //! [`World`]: the clock, the cluster, and the network between it and the clients.
 
 use crate::client::{Client, Delivery, Request};
+use crate::clock::{LATENCY_MAX, MS, SECOND};
 use crate::faults::Faults;
 use crate::monitor::Monitor;
 use crate::osd::Osd;
-use crate::run::Options;
 use osd_ops::watch::WatchOut;
 use rng::Rng;
 use std::cell::{Cell, RefCell};
@@ -13,10 +13,6 @@ use std::time::Duration;
 use testkit::Agenda;
 use types::{SnapId, Utime};
 
-pub(crate) const MS: u64 = 1_000_000;
-pub(crate) const SECOND: u64 = 1000 * MS;
-/// No message is on its way for longer, unless its link is cut.
-pub(crate) const LATENCY_MAX: u64 = 60 * MS;
 const START_SECS: u32 = 1_798_000_000;
 
 pub(crate) enum Event {
@@ -44,7 +40,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub fn new(seed: u64, options: &Options) -> World {
+    pub fn new(seed: u64, is_traced: bool) -> World {
         let mut rng = Rng::new(seed);
         let world = World {
             now: Cell::new(0),
@@ -56,7 +52,7 @@ impl World {
             counts: RefCell::default(),
             violation: RefCell::default(),
             agenda: RefCell::default(),
-            is_traced: options.trace,
+            is_traced,
         };
         world.after(SECOND, Event::OsdTick);
         world
