@@ -21,8 +21,8 @@ use rbd_core::{Create, Image, Open, directory, stream, sync};
 use sha2::{Digest, Sha256};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use types::Errno;
 use types::rbd::{feature, snap_ns};
+use types::{Errno, SnapId};
 
 /// Pieces that are in flight at a time.
 const AT_ONCE: usize = 8;
@@ -75,14 +75,56 @@ pub(super) async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) ->
     Ok(())
 }
 
+/// The pieces that may differ from a snapshot. The OSDs tell them, since the object map misses what a rollback
+/// by librbd has changed.
+async fn touched_since<R: Host>(image: &Image<R>, snap: SnapId) -> Result<BTreeSet<u64>, Errno> {
+    let mut pieces = BTreeSet::new();
+    let note = |offset: u64, length: u64| pieces.extend(offset / PIECE..(offset + length).div_ceil(PIECE));
+    image.touched_since(Some(snap), note).await?;
+    Ok(pieces)
+}
+
+/// The volume's snapshot of the backup before, if what is read can be compared with it.
+fn comparable_snap<R: Host>(source: &Image<R>, parent: &str) -> Option<SnapId> {
+    let header = source.header();
+    let old = header.user_snap(parent).ok()?;
+    let new = header.snap(source.snap()).ok()?;
+
+    // A clone that has shrunk loses its parent's bytes, and no object shows that.
+    (old.overlap == new.overlap).then_some(old.info.id)
+}
+
+/// Takes the volume's snapshot for a backup, unless an earlier attempt has. It gets its name only when it is
+/// whole: a writer may not have heard of one whose creation has failed.
+async fn take_mark<R: Host>(volume: &Image<R>, mark: &str) -> Result<(), Fail> {
+    const WHAT: &str = "a snapshot for the backup";
+    if volume.header().user_snap(mark).is_ok() {
+        return Ok(());
+    }
+
+    let new = format!("{mark}.new");
+    remove_snap(volume, &new).await?;
+    volume.snap_create(&new).await.at(WHAT)?;
+
+    let id = volume.header().user_snap(&new).at(WHAT)?.info.id;
+    volume.snap_rename(id, mark).await.at(WHAT)
+}
+
 /// The image that has a backup, ready for the next one: as the one before left it, and as large as the
 /// volume.
 async fn prepare<R: Host>(base: &Image<R>, c: &Saved) -> Result<(), Fail> {
     if let Some(parent) = &c.parent {
+        let Ok(snap) = base.header().user_snap(parent).map(|snap| snap.info.id) else {
+            return Err(Fail::never(format!("the backup before has lost its snapshot {parent}")));
+        };
+
         // (A backup that failed, or was deleted, may have left bytes.)
-        if !changed(base, Some(parent)).await.at("the backup before")?.is_empty() {
+        if !touched_since(base, snap).await.at("the backup before")?.is_empty() {
             base.snap_rollback(parent, |_, _| ()).await.at("the backup before")?;
         }
+    } else if !changed(base, None).await.at("the backup's image")?.is_empty() {
+        // An earlier attempt may have read another snapshot, and zeros are not written over its bytes.
+        base.resize(0, true, |_, _| ()).await.at("the backup's image")?;
     }
 
     if base.size() < image_bytes(c.size, c.is_encrypted) {
@@ -120,10 +162,7 @@ pub async fn backup<R: Host>(
         let snap = match &c.snapshot {
             Some(id) => volumes::snap_name(id),
             None => {
-                let mark = async |v: &Image<R>| match v.snap_create(&c.mark).await {
-                    Ok(()) | Err(Errno::EEXIST) => Ok(()),
-                    Err(e) => Err(e).at("a snapshot for the backup"),
-                };
+                let mark = async |v: &Image<R>| take_mark(v, &c.mark).await;
                 with(open(&of_volumes, volume).await?, mark).await?;
                 c.mark.clone()
             }
@@ -175,11 +214,11 @@ async fn copy<R: Host>(
         Some(parent) => sums(backups, parent, pieces as usize).await?,
     };
 
-    let has_parent = c.parent.as_ref().is_some_and(|p| source.header().user_snap(p).is_ok());
-    let wanted: BTreeSet<u64> = match &c.parent {
+    let wanted = match c.parent.as_ref().map(|parent| comparable_snap(source, parent)) {
+        None => changed(source, None).await.at(WHAT)?,
+        Some(Some(snap)) => touched_since(source, snap).await.at(WHAT)?,
         // (The volume was restored or has lost the snapshot: all is read, and compared.)
-        Some(_) if !has_parent => (0..pieces).collect(),
-        parent => changed(source, parent.as_deref()).await.at(WHAT)?,
+        Some(None) => (0..pieces).collect(),
     };
 
     let sums = RefCell::new(known);
