@@ -43,8 +43,23 @@ pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
     }
 }
 
-/// Removes one image; false while it has clones.
+/// False for an image that somebody takes out of the trash, or has taken out since it was listed.
+async fn is_trashed<R: Host>(pool: &Pool<R>, id: &str) -> Result<bool, Fail> {
+    if directory::is_being_restored(pool, id).await {
+        return Ok(false);
+    }
+
+    match directory::trash_entry(pool, id).await {
+        Err(Errno::ENOENT) => Ok(false),
+        entry => entry.map(|_| true).at("the trash"),
+    }
+}
+
+/// Removes one image; false while it has clones, or if it is restored.
 async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fail> {
+    if !is_trashed(pool, id).await? {
+        return Ok(false);
+    }
     if pool.watchers(names::header(id)).await.is_ok_and(|all| !all.is_empty()) {
         return Err(Fail::later(format!("somebody has image {name} open")));
     }
@@ -92,6 +107,10 @@ async fn strip<R: Host>(image: &Image<R>, name: &str) -> Result<bool, Fail> {
         // These go with the image, whose removal then ends its mirroring, too.
         if info.namespace.kind == snap_ns::MIRROR {
             continue;
+        }
+
+        if !is_trashed(image.pool(), image.id()).await? {
+            return Ok(false);
         }
 
         change(image, async |image: &Image<R>| match info.namespace.kind {
