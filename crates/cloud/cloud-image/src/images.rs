@@ -8,7 +8,7 @@ use cloud_api::object::Object;
 use cloud_api::{Created, NoContent, Success};
 use cloud_state::image::{Image, ImagesBy, MemberStatus, PREFIX, Status, Visibility, Writer};
 use cloud_state::volume::status as volume_status;
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp, list};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp, Work, WorkResult, list};
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -68,6 +68,9 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Object) -> Result<Created<
     if state.image.images.get(&id).is_some() {
         return Err(Fault::conflict(format!("Image ID {id} already exists!")).into());
     }
+    if Fields(&body).get("id").is_some() {
+        check_no_file(ctx, state, &id)?;
+    }
 
     let now = Timestamp::from(ctx.now);
     let mut image = Image {
@@ -104,6 +107,18 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Object) -> Result<Created<
         .with("openstack-image-import-methods", methods.join(","));
     state.image.images.put(image);
     Ok(answer)
+}
+
+/// An upload would replace an RBD image that has this id as its name, and a deletion would remove it.
+fn check_no_file(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<(), Halt> {
+    let pool = state.storage().images.pool.clone();
+    match ctx.work(Work::Inventory { pool, only: Some(id.to_owned()) })? {
+        WorkResult::Inventory(Ok(found)) if found.is_empty() => Ok(()),
+        WorkResult::Inventory(Ok(_)) => {
+            Err(Fault::conflict(format!("RBD image {id} already exists.")).into())
+        }
+        _ => Err(Fault::busy("The pool of images cannot be read.").into()),
+    }
 }
 
 fn is_uuid(id: &str) -> bool {
