@@ -3,6 +3,7 @@
 //!
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
 
+use super::rollbacks::Overwrite;
 use super::selection::{Selection, is_named};
 use super::{Run, RunSummary, records, rollbacks, zone};
 use crate::Cluster;
@@ -279,14 +280,24 @@ impl<'a> Saver<'a> {
         // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
         let take_snapshots = with_images(rados, locations(), async |images| {
             rbd::group::snap_together(images, &snapshot).await?;
-            Ok(Vec::from_iter(images.iter().map(rollbacks::undo_snapshot)))
+
+            let mut overwrites = Vec::new();
+            for (disk, image) in local_disks(resource).zip(images) {
+                overwrites.extend(rollbacks::overwrites(image).await?.into_iter().map(|found| (disk, found)));
+            }
+            Ok(overwrites)
         });
         let take_and_save = async {
-            let undo_snapshots = self.selection.frozen(resource, summary, take_snapshots).await?;
-            for (disk, undo) in local_disks(resource).zip(undo_snapshots) {
-                let Some(undo) = undo else { continue };
-                rollbacks::check_left_over(self.cluster, disk, undo).await?;
-                summary.notes.push(rollbacks::advice(disk));
+            for (disk, overwrite) in self.selection.frozen(resource, summary, take_snapshots).await? {
+                match overwrite {
+                    Overwrite::Copy(staging_id) => {
+                        rollbacks::check_abandoned(self.cluster, disk, &staging_id).await?
+                    }
+                    Overwrite::Rollback(undo) => {
+                        rollbacks::check_left_over(self.cluster, disk, &undo).await?;
+                        summary.notes.push(rollbacks::advice(disk, &undo));
+                    }
+                }
             }
             self.save_disks(item, resource, &snapshot, &earlier).await
         };

@@ -1,4 +1,4 @@
-//! Backups beside the rollback of a server, in the middle of which its disks are of two times.
+//! Backups beside a rollback, a revert or a restore in place, in the middle of which a disk is of two times.
 //!
 //! A disk has an undo snapshot during a rollback. It also keeps that if the cloud has given the rollback or
 //! its clean-up up, and such a disk must go on being saved.
@@ -7,13 +7,40 @@ use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
 use anyhow::{Context, ensure};
 use backup::disks::pool;
+use backup::partial_copy::{self, Content};
+use backup::replace::{self, Former};
 use cloud_api::compute::servers::Server;
 use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
-use rbd::{Header, LocalImage, directory};
-use types::SnapId;
+use rados::Errno;
+use rbd::{Header, LocalImage, Snap, directory};
 
-pub fn undo_snapshot(image: &LocalImage) -> Option<SnapId> {
-    image.header().user_snap(UNDO_SNAPSHOT).ok().map(|snap| snap.info.id)
+/// What shows that a disk may be half written.
+pub enum Overwrite {
+    /// The undo snapshot of a rollback or a revert.
+    Rollback(Box<Snap>),
+    /// The RBD id of a staging image whose copy into the disk has begun.
+    Copy(String),
+}
+
+/// The overwrites that an image is in the middle of, or that have left their traces.
+pub async fn overwrites(image: &LocalImage) -> Result<Vec<Overwrite>, Errno> {
+    let header = image.header();
+    let copy_prefix = replace::undo_snapshot("");
+
+    let mut found = Vec::new();
+    for snap in header.snaps.values() {
+        if snap.info.name.starts_with(UNDO_SNAPSHOT) {
+            found.push(Overwrite::Rollback(Box::new(snap.clone())));
+        } else if let Some(staging_id) = snap.info.name.strip_prefix(&copy_prefix) {
+            // The snapshot may outlast the copy, but the staging image does not.
+            match directory::name_of(image.pool(), staging_id).await {
+                Ok(_) => found.push(Overwrite::Copy(staging_id.to_owned())),
+                Err(Errno::ENOENT) => {}
+                Err(e) => return Err(e),
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// True if the cloud is rolling a disk back, or has left its volume half done and in `error`.
@@ -31,21 +58,38 @@ async fn is_unfinished(cluster: &Cluster, disk: &Disk) -> anyhow::Result<bool> {
             return Ok(true);
         }
     }
-    Ok(inventory.volumes.iter().filter(has_disk).any(|volume| !volume.is_settled))
+    Ok(inventory
+        .volumes
+        .iter()
+        .filter(has_disk)
+        .any(|volume| !volume.is_settled || volume.status == "reverting"))
 }
 
 /// Fails unless the undo snapshot that a backup has just found is left over from an earlier rollback.
-pub async fn check_left_over(cluster: &Cluster, disk: &Disk, undo: SnapId) -> anyhow::Result<()> {
-    let refusal = || format!("{} is being rolled back: it has the snapshot {UNDO_SNAPSHOT}", disk.image);
+pub async fn check_left_over(cluster: &Cluster, disk: &Disk, undo: &Snap) -> anyhow::Result<()> {
+    let name = &undo.info.name;
+    let refusal = || format!("{} is being rolled back: it has the snapshot {name}", disk.image);
     ensure!(!is_unfinished(cluster, disk).await.with_context(refusal)?, refusal());
 
     // A rollback that has ended only just now has taken its snapshot along.
     let pool = pool(&cluster.rados, &disk.pool).await?;
     let header = Header::load(&pool, &directory::id_of(&pool, &disk.image).await?, true).await?;
-    ensure!(header.user_snap(UNDO_SNAPSHOT).is_ok_and(|snap| snap.info.id == undo), refusal());
+    ensure!(header.user_snap(name).is_ok_and(|snap| snap.info.id == undo.info.id), refusal());
     Ok(())
 }
 
-pub fn advice(Disk { pool, image, .. }: &Disk) -> String {
-    format!("a rollback has left a snapshot: `rbd snap rm {pool}/{image}@{UNDO_SNAPSHOT}` frees its room")
+/// Fails unless the disk has been put to use since the copy of this staging image was broken off.
+pub async fn check_abandoned(cluster: &Cluster, disk: &Disk, staging_id: &str) -> anyhow::Result<()> {
+    let refusal = || format!("{} may be half written: a restore into it has not ended", disk.image);
+    let pool = pool(&cluster.rados, &disk.pool).await?;
+    let former = Former::find(&pool, &disk.image).await?.with_context(refusal)?;
+
+    let content = partial_copy::inspect(&pool, &former, staging_id).await.with_context(refusal)?;
+    ensure!(content == Content::Diverged, refusal());
+    Ok(())
+}
+
+pub fn advice(Disk { pool, image, .. }: &Disk, undo: &Snap) -> String {
+    let name = &undo.info.name;
+    format!("a rollback has left a snapshot: `rbd snap rm {pool}/{image}@{name}` frees its room")
 }

@@ -125,6 +125,11 @@ impl InPlace<'_> {
     /// No disk is swapped unless all can be.
     async fn check_again(&self, disks: &[Replacement<'_>]) -> anyhow::Result<()> {
         for disk in disks {
+            if let Some(present) = Former::find(&disk.pool, &disk.target.image).await? {
+                let is_same = disk.former.as_ref().is_some_and(|former| former.id == present.id);
+                ensure!(is_same, "another image has taken the name {}", disk.target.image_spec());
+            }
+
             if let Some(former) = &disk.former {
                 former.await_free(&disk.pool).await?;
                 if let Some(key_id) = disk.target.key_id.as_ref().filter(|_| !former.is_overwritten) {
