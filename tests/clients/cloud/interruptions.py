@@ -4,7 +4,6 @@ The cloud works in lockstep with its OSD. After each step the disk must be whole
 """
 
 import atexit
-import json
 import os
 import sys
 import time
@@ -15,7 +14,7 @@ import rados
 import rbd
 from lockstep import Lockstep, kill, pid_of
 from o_http import IMAGES, Cloud, same, wait
-from storage import LOLIGO, Volumes, decrypt, run
+from storage import LOLIGO, Volumes, cloud_past_its_timeouts, decrypt, full_pool, has, run
 
 FOLDER = Path(sys.argv[1])
 WORK = Path(sys.argv[2])
@@ -145,32 +144,6 @@ def lockstep():
 
 def start_cloud():
     run(LOLIGO, "up", "--dir", str(FOLDER))
-
-
-@contextmanager
-def cloud_past_its_timeouts():
-    """A cloud whose clock is so far ahead that the next failure of a job is its last."""
-    [library] = [file for file in run("dpkg", "-L", "libfaketime").split() if file.endswith("libfaketimeMT.so.1")]
-    run("env", f"LD_PRELOAD={library}", "FAKETIME=+11m", "FAKETIME_DONT_FAKE_MONOTONIC=1", LOLIGO, "up", "--dir", str(FOLDER))
-    yield
-    kill(pid_of(FOLDER, "cloud"))
-    start_cloud()
-
-
-@contextmanager
-def full_pool(name):
-    def ceph(*words):
-        return run(LOLIGO, "ceph", "-c", str(FOLDER / "ceph.conf"), "osd", "pool", *words)
-
-    def is_full():
-        [pool] = [pool for pool in json.loads(ceph("ls", "detail", "-f", "json")) if pool["pool_name"] == name]
-        return "full_quota" in pool["flags_names"]
-
-    ceph("set-quota", name, "max_bytes", "1")
-    wait("the pool's being full", is_full, True)
-    yield
-    ceph("set-quota", name, "max_bytes", "0")
-    wait("the pool's being full", is_full, False)
 
 
 def new_volume(content):
@@ -470,13 +443,11 @@ def reset_while_it_copies_into_a_member_of_a_group(work):
 
 
 def reset_after_its_copy_has_failed_for_good(work):
-    with half_copied_in_a_group(work) as undo:
-        with full_pool("volumes"), cloud_past_its_timeouts():
-            cloud.until("volume", work.id, work.failed)
-        assert not work.disk.has(OLD)
-        assert not work.disk.has(NEW)
-        assert work.disk.has(OLD, undo)
-        volumes.await_message(work.id, f"RBD snapshot {undo} has the former content")
+    with half_copied_in_a_group(work):
+        with full_pool(FOLDER, "volumes"), cloud_past_its_timeouts(FOLDER):
+            work.disk.await_no_leftovers()
+            work.expect(work.failed, OLD)
+        volumes.await_message(work.id, "quota")
 
         work.reset()
         work.disk.await_no_leftovers()
@@ -540,11 +511,14 @@ def half_reverted(is_reset=False):
     """Kills the cloud during a revert to a snapshot whose deletion waits. Gives the volume, its disk and the snapshot."""
     volume, disk = new_volume(NEW)
     path = f"{cloud.paths['volume']}/{volume}"
+    with rbd.Image(disk.pool, disk.name) as image:
+        image.write(b"older", LAST_OBJECT + MIB)
     snapshot = volumes.copy("snapshot", volume)
     disk.write(OLD)
 
-    # The last object is reverted long after the first.
+    # The last object is reverted long after the first, and needs room for that.
     with rbd.Image(disk.pool, disk.name) as image:
+        image.discard(LAST_OBJECT, OBJECT_BYTES)
         image.write(b"newer", LAST_OBJECT)
 
     with lockstep() as steps:
@@ -569,6 +543,12 @@ def expect_reverted(volume, disk):
         same(image.read(LAST_OBJECT, 5), bytes(5))
 
 
+def expect_not_reverted(disk):
+    assert disk.has(OLD), f"FAILED: {disk.name} lacks its former content"
+    with rbd.Image(disk.pool, disk.name, read_only=True) as image:
+        same(image.read(LAST_OBJECT, 5), b"newer")
+
+
 def revert():
     """A revert works in place. Nobody gets the volume, and its snapshot stays, until a successor has ended it."""
     volume, disk, snapshot = half_reverted()
@@ -578,10 +558,15 @@ def revert():
 
 
 def repeat_revert(volume, disk, snapshot):
-    """The snapshot's deletion has been called off, and the volume's message leads to the snapshot."""
+    """The volume gets its former content back before anybody can have it, and the snapshot's deletion is called off."""
+    path = f"{cloud.paths['volume']}/{volume}"
+    wait("the answer to a reservation", lambda: act(path, "os-reserve"), 202)
+    same(act(path, "os-unreserve"), 202)
+    expect_not_reverted(disk)
+    same(disk.snapshots(), [f"snapshot-{snapshot}"])
+
     same(cloud.find("snapshot", snapshot)["status"], "available")
     volumes.await_message(snapshot, "was not deleted")
-    volumes.await_message(volume, f"Snapshot {snapshot} is whole")
 
     same(act(f"{cloud.paths['volume']}/{volume}", "revert", snapshot_id=snapshot), 202)
     expect_reverted(volume, disk)
@@ -600,12 +585,49 @@ def revert_that_fails():
 def revert_that_is_reset():
     volume, disk, snapshot = half_reverted(is_reset=True)
     start_cloud()
-
-    # The volume can be reserved as soon as it has settled.
-    path = f"{cloud.paths['volume']}/{volume}"
-    wait("the answer to a reservation", lambda: act(path, "os-reserve"), 202)
-    same(act(path, "os-unreserve"), 202)
     repeat_revert(volume, disk, snapshot)
+
+
+def revert_in_a_full_pool():
+    volume, disk, snapshot = half_reverted()
+    with full_pool(FOLDER, "volumes"), cloud_past_its_timeouts(FOLDER):
+        cloud.until("volume", volume, "error")
+        wait("the RBD snapshots", disk.snapshots, [f"snapshot-{snapshot}"])
+        expect_not_reverted(disk)
+
+    same(act(f"{cloud.paths['volume']}/{volume}", "os-reset_status", status="available"), 202)
+    repeat_revert(volume, disk, snapshot)
+
+
+def revert_that_loses_its_snapshot():
+    volume, disk, snapshot = half_reverted()
+    with rbd.Image(disk.pool, disk.name) as image:
+        image.rename_snap(f"snapshot-{snapshot}", "lost")
+    with cloud_past_its_timeouts(FOLDER):
+        cloud.until("volume", volume, "error")
+        expect_not_reverted(disk)
+
+
+def expect_no_backup(disk, reason):
+    """The steward's backups do not take half of each content for a disk."""
+    backup = ["env", f"CEPH_CONF={FOLDER}/ceph.conf", LOLIGO, "backup"]
+    if not (WORK / "store").exists():
+        run(*backup, "store", "add", "local", "--url", str(WORK / "store"), "--key-file", str(WORK / "store.key"))
+    has(run(*backup, "create", f"rbd:volumes/{disk.name}", code=1), reason)
+
+
+def backup_of_half_a_revert():
+    volume, disk, _ = half_reverted()
+    expect_no_backup(disk, "is being rolled back")
+    start_cloud()
+    expect_reverted(volume, disk)
+
+
+def backup_of_half_a_copy(work):
+    with half_copied_in_a_group(work):
+        expect_no_backup(work.disk, "may be half written")
+        start_cloud()
+        work.expect(work.done, NEW)
 
 
 def revert_of_a_resize():
@@ -757,11 +779,14 @@ FOR_VOLUMES = [killed_and_its_status_is_reset, killed_with_snapshots_and_a_clone
 FOR_VOLUMES += [reset_while_it_copies_into_a_member_of_a_group, its_staging_image_is_older_than_the_volumes_data]
 FOR_VOLUMES += [reset_after_its_copy_has_failed_for_good]
 FOR_ENCRYPTED = [fails_after_its_swap, is_reset_after_its_swap, fails_after_its_copy_into_a_member_of_a_group]
-FOR_REIMAGE = [its_staging_image_is_of_another_source, a_snapshot_is_removed_while_it_is_copied]
+FOR_REIMAGE = [its_staging_image_is_of_another_source, a_snapshot_is_removed_while_it_is_copied, backup_of_half_a_copy]
 OTHERS = [
     revert,
     revert_that_fails,
     revert_that_is_reset,
+    revert_in_a_full_pool,
+    revert_that_loses_its_snapshot,
+    backup_of_half_a_revert,
     revert_of_a_resize,
     rotation_of_a_servers_backups,
     deletion_of_an_image_with_a_clone,

@@ -16,7 +16,7 @@ import rados
 import rbd
 from lockstep import Lockstep, kill, pid_of
 from o_http import Cloud, openrc, same, wait
-from storage import LOLIGO, Volumes, decrypt, has, run
+from storage import LOLIGO, Volumes, cloud_past_its_timeouts, decrypt, has, run
 
 FOLDER = Path(sys.argv[1])
 WORK = Path(sys.argv[2])
@@ -415,6 +415,27 @@ def a_disk_loses_its_snapshot():
     server.delete()
 
 
+def a_volume_outlives_a_stuck_rollback():
+    server = Server("stuck")
+    rollback = f"{server.snapshots}/{server.take('early')['id']}/rollback"
+    server.write("late")
+    server.act("os-stop", "SHUTOFF")
+    root, _, volume = server.disks
+    volume_begin = mark(volume, OFFSETS[0])
+
+    with killed_when(rollback, {"start": True}, "a part of the volume is rolled back", lambda: volume_begin() == "early"):
+        same(volume.words(), {"early", "late"})
+        rbd.RBD().rename(root.pool, root.name, "hidden")
+    wait("the failure", lambda: "is not there" in snapshot("list", server.id), True)
+
+    kill(pid_of(FOLDER, "cloud"))
+    with cloud_past_its_timeouts(FOLDER):
+        wait("the answer to the deletion", lambda: cloud.ask("DELETE", server.path)[0], 204)
+        wait("the volume's content", volume.words, {"late"})
+        wait("the undo snapshot", lambda: UNDO in volume.snapshots(), False)
+    cloud.until("volume", server.volume, "error")
+
+
 def new_flavor(gib):
     """Its root disk and its ephemeral disk have this size."""
     flavor = {"name": f"disk-{gib}", "ram": 64, "vcpus": 1, "disk": gib, "OS-FLV-EXT-DATA:ephemeral": gib}
@@ -423,7 +444,7 @@ def new_flavor(gib):
 
 SHORT = [rollbacks_keep_all_snapshots]
 LONG = [all_disks_are_of_one_instant, encrypted_and_shared_volumes, killed_in_each_stage, a_disk_loses_its_snapshot]
-LONG += [a_root_volume_whose_guest_must_be_frozen, disks_grow_move_and_are_restored]
+LONG += [a_root_volume_whose_guest_must_be_frozen, disks_grow_move_and_are_restored, a_volume_outlives_a_stuck_rollback]
 CASES = {case.__name__: case for case in SHORT + LONG}
 
 BARE = new_flavor(0)

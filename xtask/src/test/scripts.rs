@@ -48,6 +48,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/balancers/tempest", "cloud host", Long, 300, 1.5),
     ("cloud/balancers/traffic", "host cloud", Short, 70, 0.2),
     ("cloud/cloud_init", "cloud host", Long, 420, 1.0),
+    ("cloud/disk_guards", "cloud host", Both, 10, 0.6),
     ("cloud/filters", "host cloud", Both, 20, 0.8),
     ("cloud/fire_drill", "tools ops cloud host fs gateway", Long, 400, 1.0),
     ("cloud/firewall", "host", Both, 10, 0.5),

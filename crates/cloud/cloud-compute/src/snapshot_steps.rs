@@ -181,11 +181,12 @@ pub fn interrupt(state: &mut State, now: Timestamp, server: &Server, by: Interru
         return Err(Fault::conflict(format!("Instance {} is in task_state {task_state}.", server.id)));
     }
 
-    // Volumes that outlive the server must not pass for whole, and keep their snapshots.
+    // Volumes that outlive the server get their former content back, and keep their snapshots.
     for held in &snapshot.held {
         let Some(whole) = &held.disk.volume_snapshot else { continue };
-        let why = format!("The volume may be partly rolled back. Snapshot {whole} is whole.");
+        let why = format!("The rollback to snapshot {whole} was given up when its server was deleted.");
         cloud_volume::restores::release(state, now, &held.disk.id, Status::Error, Some(&why));
+        cloud_volume::half_written::undo_rollback(&mut state.volume, now, &held.disk.id);
     }
     state.volume.server_snapshots.remove(&snapshot.id);
     Ok(())

@@ -205,7 +205,7 @@ pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt>
         );
 
         InventoryItem {
-            is_settled: !is_unsettled,
+            is_settled: !is_unsettled && !v.is_settling(),
             ..item(&v.id, v.name.as_deref(), &v.project, v.status.word(), Vec::from_iter(disks))
         }
     };

@@ -7,6 +7,7 @@ use cloud_state::volume::{
     Attachment, AttachmentStatus, Backup, CopyStatus, Placement, Qos, Quota, Sharing, Snapshot, Status,
     TypesBy, Volume, VolumeType, VolumesBy,
 };
+use cloud_volume::identity;
 use http_core::Fault;
 
 /// Without `project_id` they are the defaults.
@@ -134,16 +135,19 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         ));
     };
     let image = r.at("rbd").nonempty("image").filter(|image| *image != format!("volume-{id}"));
+    let at = backend.pool.locate(image.clone().unwrap_or_else(|| format!("volume-{id}")));
     let placement = Placement { backend: Some(backend.name.clone()), image };
+
     // Deleting one of two volumes of an image would take the other's data.
-    let has_it = |v: &&Volume| {
-        v.placement.image == placement.image
-            && all.backend(&v.placement).is_some_and(|b| b.pool.is_same(&backend.pool))
-    };
-    let is_foreign = placement.image.as_ref().is_some_and(|name| !name.starts_with("volume-"));
-    if let Some(other) = is_foreign.then(|| all.volumes.iter().find(has_it)).flatten() {
+    if let Some(other) = identity::volume_at(all, &at) {
         return refuse(format!("Its image is that of volume {}.", other.id));
     }
+    if identity::discard_at(all, &at).is_some() {
+        return refuse(
+            "A volume has moved away from an image of its name, which is being removed. Let that end.",
+        );
+    }
+
     let volume_type = all
         .types
         .get(r.str("volume_type"))
@@ -178,6 +182,9 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         image_metadata: r.pairs("volume_image_metadata"),
         encryption: None,
         group: None,
+        is_tagged: false,
+        found_id: None,
+        undo_snapshot: None,
         created,
         updated: r.time("updated_at")?,
     };

@@ -5,7 +5,7 @@
 //! of the list is replicated: the next leader finds the same records, and derives the same jobs. Each can
 //! therefore run twice.
 
-use crate::storage::CephPool;
+use crate::storage::{CephPool, Location};
 use crate::{compute, image, network, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,6 +27,19 @@ pub enum JobSpec {
 }
 
 impl JobSpec {
+    /// The images that must still be their volumes' when it runs.
+    pub fn existing_images(&self) -> Vec<&Location> {
+        match self {
+            JobSpec::Volume(job) => job.existing_image().into_iter().collect(),
+            JobSpec::Image(image::ImageJob::Copy { volume, .. }) => vec![volume],
+            // The other stages need the snapshot that this one takes.
+            JobSpec::Disks(compute::DiskJob::Snapshot(job)) if job.stage == volume::SnapshotStage::Take => {
+                job.images.iter().map(|(at, _)| at).collect()
+            }
+            JobSpec::Disks(_) | JobSpec::Image(_) | JobSpec::Fence(_) | JobSpec::Dns(_) => Vec::new(),
+        }
+    }
+
     /// The FSIDs of the clusters that it needs besides the cloud's own, or the name of a service.
     pub fn clusters(&self) -> BTreeSet<String> {
         let pools: Vec<&CephPool> = match self {

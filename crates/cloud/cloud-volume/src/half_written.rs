@@ -1,31 +1,19 @@
 //! Volumes whose overwriting in place has failed, or was broken off by a reset of their status.
 //!
 //! A revert works in place, and so does a restore or reimage of a volume that is mirrored or in an RBD group.
-//! In each case a snapshot is whole. The volume's message begins with a warning that names this snapshot, and
-//! the record has no other mark of it.
+//! In each case an RBD snapshot has the former content. The volume then settles ([`Volume::is_settling`]): a
+//! job returns it to that snapshot, and nobody gets the volume before that has succeeded.
 
+use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 use cloud_state::Timestamp;
-use cloud_state::volume::{CopyStatus, GroupSnapshot, GroupStatus, Snapshot, Tables, Task, Volume};
+use cloud_state::volume::{CopyStatus, GroupSnapshot, GroupStatus, Snapshot, Status, Tables, Task, Volume};
 
 const HALF_COPIED: &str = "The volume may be half written.";
-const HALF_REVERTED: &str = "The volume may be partly reverted.";
 const CAUSE: &str = " Cause: ";
-
-/// The message of a failure, behind the warning if there is one.
-pub(crate) fn message(warning: Option<&str>, cause: &str) -> String {
-    match warning {
-        Some(warning) => format!("{warning}{CAUSE}{cause}"),
-        None => cause.to_owned(),
-    }
-}
 
 /// The message of a job that has left half a copy in a volume.
 pub fn copy_message(undo_snapshot: &str, cause: &str) -> String {
-    let warning = format!(
-        "{HALF_COPIED} Its RBD snapshot {undo_snapshot} has the former content. If the copy does not end, an \
-         administrator can roll it back by resetting the volume's status."
-    );
-    message(Some(&warning), cause)
+    format!("{HALF_COPIED} Its RBD snapshot {undo_snapshot} has the former content.{CAUSE}{cause}")
 }
 
 /// True if the volume's last job has left half a copy in it.
@@ -33,21 +21,41 @@ pub(crate) fn is_half_copied(v: &Volume) -> bool {
     v.why.as_deref().is_some_and(|why| why.starts_with(HALF_COPIED))
 }
 
-/// The warning for a volume that is being reverted, or that settles after a reset has broken its revert off.
-pub(crate) fn revert_warning(v: &Volume) -> Option<String> {
-    if let Some(Task::Revert(snapshot)) = &v.task {
-        return Some(format!(
-            "{HALF_REVERTED} Snapshot {snapshot} is whole: repeat the revert when the volume is available, \
-             or create a volume from that snapshot."
-        ));
+/// The RBD snapshot that has a volume's content from before a revert or rollback which has not ended.
+pub(crate) fn undo_snapshot(v: &Volume) -> Option<String> {
+    match v.task {
+        // Each revert has its own name, so none returns to what an earlier one has left.
+        Some(Task::Revert(_)) => Some(format!("{UNDO_SNAPSHOT}-{}", v.since.as_micros())),
+        _ => v.undo_snapshot.clone(),
     }
-
-    let why = v.why.as_deref().filter(|why| v.is_settling() && why.starts_with(HALF_REVERTED))?;
-    why.split(CAUSE).next().map(str::to_owned)
 }
 
-/// Calls off a deletion that has waited for a revert which did not succeed. The snapshot may be the only
-/// whole content that its volume has left.
+/// Replaces a volume's task by the one that settles it. The caller saves the volume.
+pub(crate) fn begin_settling(v: &mut Volume, now: Timestamp) {
+    v.undo_snapshot = undo_snapshot(v);
+    v.task = Some(Task::Extend(v.size));
+    v.since = now;
+}
+
+/// The volume is whole. It keeps its status, and the cause of an error.
+pub(crate) fn end_settling(v: &mut Volume) {
+    let why = v.why.take().filter(|_| matches!(v.status, Status::Error | Status::ErrorRestoring));
+    v.why = why.and_then(|why| why.rsplit(CAUSE).next().map(str::to_owned));
+    v.task = None;
+    v.undo_snapshot = None;
+}
+
+/// Returns a volume to its content from before its server's rollback, which is given up.
+pub fn undo_rollback(all: &mut Tables, now: Timestamp, volume: &str) {
+    let Some(mut v) = all.volumes.get(volume).cloned() else { return };
+
+    v.undo_snapshot = Some(UNDO_SNAPSHOT.to_owned());
+    begin_settling(&mut v, now);
+    all.save(v);
+}
+
+/// Calls off a deletion that has waited for a revert which did not succeed. Its owner has counted on
+/// the volume having the snapshot's content.
 pub(crate) fn keep_snapshot(all: &mut Tables, now: Timestamp, id: &str) {
     let is_waiting = |s: &&Snapshot| s.is_busy && s.status == CopyStatus::Deleting;
     let Some(snapshot) = all.snapshots.get(id).filter(is_waiting).cloned() else { return };

@@ -17,6 +17,7 @@
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
 //! - `work`: the jobs of the records, and their ends ([`cloud_state::jobs`]).
 //! - [`half_written`]: volumes whose overwriting in place has not ended.
+//! - [`identity`]: which volume an imported image belongs to.
 //! - `sharing`: the RBD features of volumes that several servers may have.
 //! - [`exports`]: attachments by iSCSI.
 //! - `servers`: what the compute service does with volumes, in its own changes.
@@ -37,6 +38,7 @@ mod find;
 mod groups;
 pub mod half_written;
 mod hints;
+pub mod identity;
 pub mod literal;
 mod manage;
 mod messages;
@@ -73,7 +75,9 @@ pub use cloud_state::volume::Origin;
 pub use cloud_state::volume::{
     Content, CopyPurpose, FoundImage, Login, RestoreKeys, Saved, VolumeJob, is_internal_snapshot, target_name,
 };
-pub use cloud_state::volume::{HEADER_BYTES, SnapshotJob, SnapshotStage, VolumeKey, image_bytes};
+pub use cloud_state::volume::{
+    HEADER_BYTES, SnapshotJob, SnapshotStage, VolumeKey, image_bytes, is_reusable_name,
+};
 pub use encryption::passphrase;
 pub use groups::progress::follow_groups;
 pub use manage::{directory, inventory};

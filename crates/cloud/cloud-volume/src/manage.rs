@@ -72,7 +72,8 @@ fn obstacle(state: &State, image: &FoundImage) -> Option<String> {
     // A backend's pool may also be that of images, backups or servers' disks.
     let is_the_clouds = all.moves.iter().any(|m| m.image == name)
         || all.discards.get(name).is_some()
-        || all.gone.get(id).is_some()
+        || name.contains(".loligo-restore-")
+        || name.ends_with(".loligo-new")
         || name != image.name && all.volumes.get(id).is_some()
         || name.starts_with("volume-") && name.contains(".backup.")
         || state.image.images.get(name).is_some()
@@ -261,6 +262,7 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(refuse(name, &why).into());
     }
     v.size = gib(image.bytes);
+    v.found_id = image.id;
 
     // Its space is taken already.
     check_backend(ctx, state, backend, &v.volume_type_id, 0)?;

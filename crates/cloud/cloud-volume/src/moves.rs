@@ -4,7 +4,7 @@
 //! An attempt fits one situation: the volume is free, its guest is off, or its guest runs on one host. When
 //! that changes, the attempt's image is discarded, and another attempt begins.
 
-use crate::{sharing, swap_end};
+use crate::{identity, sharing, swap_end};
 use cloud_state::compute::{Server, ServersBy};
 use cloud_state::jobs::{self, Job, JobOutcome};
 use cloud_state::storage::Location;
@@ -112,7 +112,7 @@ fn drop_attempt(state: &mut State, m: &Move) {
         state.compute.touch(host);
     }
     if !matches!(m.phase, MovePhase::Pending | MovePhase::Quiescing(_)) {
-        state.volume.discards.put(Discard { backend: m.backend.clone(), image: m.image.clone() });
+        state.volume.discards.put(Discard { backend: m.backend.clone(), image: m.image.clone(), tag: None });
     }
 }
 
@@ -192,8 +192,8 @@ fn complete(state: &mut State, now: Timestamp, m: Move) {
         return swap_end::switch(state, now, &swap, m);
     }
     let Some(v) = state.volume.volumes.get(&m.volume).cloned() else { return };
-    if let Some((backend, old)) = v.placement.backend.clone().zip(state.volume.location(&v.id)) {
-        state.volume.discards.put(Discard { backend, image: old.image });
+    if let Some(discard) = identity::discard(&state.volume, &v) {
+        state.volume.discards.put(discard);
     }
 
     let placement = Placement { backend: Some(m.backend), image: Some(m.image) };

@@ -102,8 +102,8 @@ pub fn import(
 
     let all = &state.volume;
     let project = project(ctx)?;
-    if all.backups.get(&record.id).is_some() || all.gone.get(&record.id).is_some() {
-        return Err(refuse("Backup already exists in database, or has just been deleted."));
+    if all.backups.get(&record.id).is_some() {
+        return Err(refuse("Backup already exists in database."));
     }
 
     let (base, mark, size) = locate(ctx, state, &record)?;

@@ -13,19 +13,16 @@ use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 
 fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
-    if let Some(warning) = half_written::revert_warning(v) {
-        v.why = Some(warning);
-    }
-
-    let is_settling = v.is_settling();
-    let task = v.task.take();
+    let task = v.task.clone();
     let writes = matches!(
         task,
         Some(Task::Create(_) | Task::Revert(_) | Task::Restore(_) | Task::Reimage(_) | Task::Delete)
     );
     // Settling also rolls back half a copy.
-    if writes || is_settling || half_written::is_half_copied(v) {
-        (v.task, v.since) = (Some(Task::Extend(v.size)), now);
+    if writes || v.is_settling() || half_written::is_half_copied(v) {
+        half_written::begin_settling(v, now);
+    } else {
+        v.task = None;
     }
 
     state.volume.save(v.clone());

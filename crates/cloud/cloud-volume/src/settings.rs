@@ -3,7 +3,7 @@
 use cloud_state::State;
 use cloud_state::compute::ServersBy;
 use cloud_state::storage::{
-    Account, Backend, CephPool, Cluster, DEFAULT_BACKEND, DiskStore, HOST_USER, ImageStore, Owner, Storage,
+    Account, Backend, CephPool, Cluster, DiskStore, HOST_USER, ImageStore, Owner, Storage,
 };
 use cloud_state::volume::VolumesBy;
 use host_state::source::Credential;
@@ -234,13 +234,6 @@ pub fn apply(state: &mut State, change: Change) -> Result<Vec<String>, Fault> {
     if storage == *state.storage() {
         return Ok(warnings);
     }
-
-    let is_removed =
-        |backend: Option<&str>| !storage.backends.contains_key(backend.unwrap_or(DEFAULT_BACKEND));
-    state
-        .volume
-        .gone
-        .remove_all(|gone| gone.backup.is_none() && is_removed(gone.placement.backend.as_deref()));
 
     let is_forgotten = |fsid: &String| !storage.clusters.contains_key(fsid);
     state.members.job_clients.remove_all(|client| client.cluster.as_ref().is_some_and(is_forgotten));

@@ -1,12 +1,10 @@
 //! The two ends of a [swap](crate::swaps): the server gets the new volume, or keeps the old one.
 
 use crate::attachments::{complete, end};
-use crate::moves;
+use crate::{identity, moves};
 use cloud_state::compute::{Action, Source};
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{
-    Attachment, AttachmentStatus, AttachmentsBy, Discard, Move, Status, Swap, Task, Volume,
-};
+use cloud_state::volume::{Attachment, AttachmentStatus, AttachmentsBy, Move, Status, Swap, Task, Volume};
 use cloud_state::{State, Timestamp};
 
 /// The old volume has one attachment as long as it is swapped.
@@ -48,19 +46,15 @@ pub(crate) fn switch(state: &mut State, now: Timestamp, swap: &Swap, m: Move) {
         let server = moves::server_of(state, &swap.volume)?.clone();
         let attachments =
             [attachment_of(state, &swap.volume)?, all.attachments.get(&swap.attachment)?.clone()];
-        Some((
-            server,
-            attachments,
-            all.volumes.get(&swap.new_volume)?.clone(),
-            all.location(&swap.new_volume)?,
-        ))
+        let new_volume = all.volumes.get(&swap.new_volume)?;
+        Some((server, attachments, new_volume.clone(), identity::discard(all, new_volume)?))
     };
     let Some((mut server, [old, mut new], mut v, replaced)) = parts() else {
         return moves::fail(state, now, &m, "its server or the new volume is gone");
     };
 
     forget(state, now, swap, None);
-    state.volume.discards.put(Discard { backend: m.backend, image: replaced.image });
+    state.volume.discards.put(replaced);
     v.placement.image = Some(m.image);
 
     // QEMU copies only to an image of the same size, so a larger volume grows back afterwards.

@@ -201,6 +201,9 @@ pub fn new(ctx: &Ctx<'_>) -> Result<Volume, Fault> {
         multiattach: false,
         metadata: Metadata::new(),
         own_metadata: Metadata::new(),
+        is_tagged: false,
+        found_id: None,
+        undo_snapshot: None,
         image_metadata: Metadata::new(),
         encryption: None,
         group: None,
@@ -453,6 +456,8 @@ pub fn begin_delete(
     let v = Volume {
         status: Status::Deleting,
         task: Some(Task::Delete),
+        // A reset of the status may yet call the deletion off.
+        undo_snapshot: crate::half_written::undo_snapshot(v),
         since: now,
         why: None,
         updated: Some(now),

@@ -4,14 +4,14 @@
 //! a job that fails is retried, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
-use crate::{exports, half_written, move_status, moves, sharing};
+use crate::{exports, half_written, identity, move_status, moves, sharing};
+use cloud_state::compute::Imported;
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{self, Job, JobOutcome, JobUpdate};
 use cloud_state::volume::status::{free, is_source_in_use, settle};
 use cloud_state::volume::{
-    AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Gone, Origin, Placement, RestoreKeys, Saved,
-    ServerSnapshotsBy, Snapshot, SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumeJob,
-    VolumesBy,
+    AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Origin, RestoreKeys, Saved, ServerSnapshotsBy,
+    Snapshot, SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumeJob, VolumesBy,
 };
 use cloud_state::{State, Timestamp};
 use levels::CloudLevel;
@@ -20,8 +20,6 @@ use types::Utime;
 
 /// A job that fails again and again for so long has failed.
 const JOB_TIMEOUT: Duration = Duration::from_secs(600);
-/// Behind a deletion, so long, it is made sure that nothing is left.
-const RECHECK_DELAY: Duration = Duration::from_secs(600);
 
 fn saved(all: &Tables, b: &Backup) -> Saved {
     Saved {
@@ -72,17 +70,28 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<VolumeJob> {
             let Content::Image(file, packing) = content(all, origin)? else { return None };
             VolumeJob::Reimage { volume, size: v.size, file, packing, key, layout }
         }
-        Task::Extend(size) => VolumeJob::Extend { volume, size: *size, is_encrypted },
-        Task::Revert(snapshot) => VolumeJob::Revert { volume, is_encrypted, snapshot: snapshot.clone() },
+        Task::Extend(size) => {
+            VolumeJob::Extend { volume, size: *size, is_encrypted, undo_snapshot: v.undo_snapshot.clone() }
+        }
+        Task::Revert(snapshot) => VolumeJob::Revert {
+            volume,
+            is_encrypted,
+            snapshot: snapshot.clone(),
+            undo_snapshot: half_written::undo_snapshot(v)?,
+        },
         Task::Restore(backup) => {
             let backup = all.backups.get(backup)?;
             let backup_key = backup.encryption.as_ref().map(|encryption| encryption.key.clone());
             let keys = backup_key.zip(key).map(|(backup, volume)| RestoreKeys { backup, volume });
             VolumeJob::Restore { volume, size: v.size, layout, from: saved(all, backup), keys }
         }
-        Task::Manage(found_as) => {
-            VolumeJob::Manage { volume, found_as: found_as.clone(), size: v.size, shared: v.multiattach }
-        }
+        Task::Manage(found_as) => VolumeJob::Manage {
+            volume,
+            found_as: found_as.clone(),
+            found_id: v.found_id.clone(),
+            size: v.size,
+            shared: v.multiattach,
+        },
         // (Others are being made of it.)
         Task::Delete if is_source_in_use(all, &v.id) => return None,
         Task::Delete => VolumeJob::Delete { volume },
@@ -123,33 +132,17 @@ fn of_backup(all: &Tables, b: &Backup) -> Option<VolumeJob> {
     }
 }
 
-fn of_gone(all: &Tables, g: &Gone, now: Timestamp) -> Option<VolumeJob> {
-    let spec = match &g.backup {
-        None => VolumeJob::Delete { volume: all.locate(&g.volume, &g.placement)? },
-        Some((base, mark)) => VolumeJob::Unbackup(Saved {
-            backup: g.id.clone(),
-            pool: all.storage().backups.clone(),
-            base: base.clone(),
-            mark: mark.clone(),
-            parent: None,
-            snapshot: None,
-            size: 0,
-            is_encrypted: false,
-            meta: String::new(),
-        }),
-    };
-    (now.since(g.since) >= RECHECK_DELAY).then_some(spec)
-}
-
 /// See [`cloud_state::Service::jobs`].
-pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
-    // Its jobs depend on each other's records, and on those of no other service.
-    if !changes.is_all && changes.under("volume/").next().is_none() {
+pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
+    // Its jobs depend on each other's records, and on the commit of an import.
+    if !changes.is_all
+        && changes.of::<Imported>().next().is_none()
+        && changes.under("volume/").next().is_none()
+    {
         return JobUpdate::NONE;
     }
 
     let all = &state.volume;
-    let now = Timestamp::from(now);
     let job = |kind: &str, id: &str, spec: Option<VolumeJob>| {
         Some(Job { key: format!("{kind}/{id}"), spec: jobs::JobSpec::Volume(spec?) })
     };
@@ -165,10 +158,10 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
     let snapshots =
         all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
-    let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(all, g, now)));
+    let tags = identity::desired_jobs(state).filter_map(|(id, spec)| job("tag", id, Some(spec)));
     let sweep = job("volumes", "sweep", Some(VolumeJob::Sweep));
     JobUpdate::All(
-        volumes.chain(snapshots).chain(backups).chain(gone).chain(moves::jobs(all)).chain(sweep).collect(),
+        volumes.chain(snapshots).chain(backups).chain(tags).chain(moves::jobs(all)).chain(sweep).collect(),
     )
 }
 
@@ -180,6 +173,8 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     let level = state.level();
     let all = &mut state.volume;
     let now = Timestamp::from(now);
+    all.gone.remove_all(|_| true);
+
     let (kind, id) = job.key.split_once('/').unwrap_or_default();
     if let (VolumeJob::Share { shared, .. }, JobOutcome::Done) = (spec, outcome) {
         return sharing::finished(all, id, *shared);
@@ -189,6 +184,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
         JobOutcome::Failed { why, again } if *again && now.since(since) <= JOB_TIMEOUT => {
             End::Waits(why.clone())
         }
+        JobOutcome::Failed { why, again: true } => End::TimedOut(why.clone()),
         JobOutcome::Failed { why, .. } => End::Failed(why.clone()),
         _ => End::Done,
     };
@@ -218,9 +214,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
             }
         }
         "export" => exports::finished(all, id, spec, outcome),
-        "gone" if *outcome == JobOutcome::Done => {
-            all.gone.remove(id);
-        }
+        "tag" if *outcome == JobOutcome::Done => identity::finished(all, id),
         _ => {}
     }
 }
@@ -230,6 +224,8 @@ enum End {
     Done,
     /// It will be given again.
     Waits(String),
+    /// It has been failing for too long, and may have stopped anywhere.
+    TimedOut(String),
     Failed(String),
 }
 
@@ -246,44 +242,55 @@ pub fn forget(all: &mut Tables, volume: &str) {
     all.drop_row::<Volume>(volume);
 }
 
+/// Sets the status and the next task of a volume whose task has failed for good.
+fn give_up(v: &mut Volume, task: &Task, is_timeout: bool, now: Timestamp) {
+    let is_settling = v.is_settling();
+
+    v.status = match task {
+        // A volume that nobody wants never comes back. Its reason can be read, and it is tried for ever.
+        Task::Delete => return,
+        Task::Extend(_) if !is_settling => Status::ErrorExtending,
+        Task::Extend(_) if v.status == Status::ErrorRestoring => Status::ErrorRestoring,
+        Task::Restore(_) => Status::ErrorRestoring,
+        Task::Manage(_) => Status::ErrorManaging,
+        _ => Status::Error,
+    };
+
+    match task {
+        Task::Revert(_) => half_written::begin_settling(v, now),
+        Task::Restore(_) | Task::Reimage(_) if is_timeout => half_written::begin_settling(v, now),
+        // The volume may be half written, so this is tried for ever.
+        _ if is_settling && (is_timeout || v.undo_snapshot.is_some()) => {}
+        _ => v.task = None,
+    }
+}
+
 fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
     let Some(task) = v.task.clone() else { return };
-    let is_delete = task == Task::Delete;
-    let is_settling = v.is_settling();
-    let warning = half_written::revert_warning(&v);
-    let message = |why: &str| Some(half_written::message(warning.as_deref(), why));
+    let is_timeout = matches!(end, End::TimedOut(_));
 
     match end {
         // (Nothing is told twice: each change goes to all members.)
-        End::Waits(why) if v.why == message(&why) => return,
-        End::Waits(why) => v.why = message(&why),
-        End::Failed(why) if is_delete && v.why.as_ref() == Some(&why) => return,
-        // A volume that nobody wants never comes back. Its reason can be read, and it is tried for ever.
-        End::Failed(why) if is_delete => v.why = Some(why),
-        End::Failed(why) => {
+        End::Waits(why) if v.why.as_ref() == Some(&why) => return,
+        End::Waits(why) => v.why = Some(why),
+        End::TimedOut(why) | End::Failed(why) => {
             if let Task::Revert(snapshot) = &task {
                 half_written::keep_snapshot(all, now, snapshot);
             }
 
-            (v.why, v.task, v.updated) = (message(&why), None, Some(now));
-            v.status = match task {
-                Task::Extend(_) if !is_settling => Status::ErrorExtending,
-                Task::Restore(_) => Status::ErrorRestoring,
-                Task::Manage(_) => Status::ErrorManaging,
-                _ => Status::Error,
-            };
+            let before = (v.status, v.task.clone(), v.why.replace(why));
+            give_up(&mut v, &task, is_timeout, now);
+            if before == (v.status, v.task.clone(), v.why.clone()) {
+                return;
+            }
+            v.updated = Some(now);
         }
-        End::Done if is_delete => {
-            forget(all, &v.id);
-            let id = v.id;
-            let placement = v.placement;
-            return all.gone.put(Gone { id: id.clone(), volume: id, backup: None, placement, since: now });
-        }
-        // It keeps the administrator's status.
-        End::Done if is_settling => (v.task, v.why) = (None, warning),
+        End::Done if task == Task::Delete => return forget(all, &v.id),
+        End::Done if v.is_settling() => half_written::end_settling(&mut v),
         End::Done => {
             match &task {
                 Task::Extend(size) => v.size = *size,
+                Task::Manage(_) => v.found_id = None,
                 Task::Create(Origin::Image(_) | Origin::Packed { .. }) | Task::Reimage(_) => {
                     v.bootable = true
                 }
@@ -302,7 +309,7 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
     }
 
     let id = v.id.clone();
-    let is_over = v.task.is_none();
+    let is_over = v.task.as_ref() != Some(&task);
     all.save(v);
 
     if is_over {
@@ -331,7 +338,7 @@ fn copy_ended(status: CopyStatus, why: &mut Option<String>, end: End) -> Option<
             *why = Some(reason);
             return Some((status, true));
         }
-        End::Failed(reason) => {
+        End::TimedOut(reason) | End::Failed(reason) => {
             *why = Some(reason);
             // (To delete is tried for ever.)
             return Some(if is_new { (CopyStatus::Error, false) } else { (status, true) });
@@ -362,10 +369,7 @@ fn backup_ended(all: &mut Tables, now: Timestamp, mut b: Backup, end: End) {
     let before = (b.why.clone(), b.is_busy);
     let was_new = b.status == CopyStatus::Creating;
     let Some((status, is_busy)) = copy_ended(b.status, &mut b.why, end) else {
-        all.drop_row::<Backup>(&b.id);
-        let backup = Some((b.base, b.mark));
-        let placement = Placement::default();
-        return all.gone.put(Gone { id: b.id, volume: b.volume, backup, placement, since: now });
+        return all.drop_row::<Backup>(&b.id);
     };
     if (b.why.clone(), is_busy) == before {
         return;

@@ -3,8 +3,8 @@
 use crate::disks::fence::check_closed;
 use crate::disks::fence::fence;
 use crate::disks::{
-    Fail, Stop, backups, exports, files, hosts, manage, moves, overwrite, remove, replace, rights,
-    server_snapshots, servers, volumes,
+    Fail, Stop, backups, exports, files, hosts, identity, manage, moves, overwrite, remove, replace, revert,
+    rights, server_snapshots, servers, volumes,
 };
 use crate::downloads::{Downloads, download};
 use crate::fencing::{Fencing, Leadership};
@@ -140,7 +140,32 @@ impl JobRunner {
         }
     }
 
+    /// The images of a job that are known by their tags, each with its volume's id.
+    fn tagged_images(&self, job: &JobSpec) -> Vec<(Location, String)> {
+        let machine = self.requests.raft_group.machine();
+        let with_tag = |at: &Location| {
+            let tag = volume::identity::expected_tag(&machine.state().volume, at)?;
+            Some((at.clone(), tag.to_owned()))
+        };
+        job.existing_images().into_iter().filter_map(with_tag).collect()
+    }
+
     async fn execute(&self, leader: &Leadership, job: JobSpec, stop: Stop) -> Result<JobOutcome, Fail> {
+        for (Location { pool, image }, tag) in self.tagged_images(&job) {
+            if matches!(job, JobSpec::Volume(volume::VolumeJob::Delete { .. })) {
+                leader.run([&pool], async move |[pool]| identity::remove(&pool, &image, &tag).await).await?;
+                return Ok(JobOutcome::Done);
+            }
+
+            let job = job.clone();
+            let check = async move |[pool]: [_; 1]| {
+                identity::check(&pool, &image, &tag).await?;
+                let JobSpec::Volume(job) = &job else { return Ok(()) };
+                identity::tag_replacement(&pool, job, &tag).await
+            };
+            leader.run([&pool], check).await?;
+        }
+
         match job {
             JobSpec::Disks(job) => for_disks(leader, job, stop).await.map(|()| JobOutcome::Done),
             JobSpec::Fence(job) => for_fence(leader, job).await.map(|()| JobOutcome::Done),
@@ -243,7 +268,7 @@ async fn for_disks(leader: &Leadership, job: DiskJob, stop: Stop) -> Result<(), 
         DiskJob::Snapshot(job) => {
             let pools: Vec<&CephPool> = job.images.iter().map(|(at, _)| &at.pool).collect();
             let job = job.clone();
-            return leader.run_in_all(&pools, |pools| server_snapshots::execute(pools, job)).await;
+            return leader.run_in_all(&pools, |pools| server_snapshots::execute(pools, job, stop)).await;
         }
         DiskJob::Make(disks) if disks.iter().any(|disk| disk.from.is_some()) => {
             images_for(leader, &vms).await?
@@ -337,18 +362,25 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
             };
             leader.run([&pool, &images], reimage).await
         }
-        O::Extend { volume: Location { pool, image }, size, is_encrypted } => {
+        O::Tag { volume: Location { pool, image }, id } => {
+            leader.run([&pool], async move |[pool]| identity::tag(&pool, &image, &id).await).await
+        }
+        O::Extend { volume: Location { pool, image }, size, is_encrypted, undo_snapshot } => {
             let bytes = image_bytes(size, is_encrypted);
             let extend = async move |[pool]: [_; 1]| {
-                // This is also the job that follows a task which a reset has broken off.
+                // This is also the job that follows a task which has failed, or which a reset has broken off.
                 overwrite::settle(&pool, &image).await?;
+                if let Some(undo_snapshot) = &undo_snapshot {
+                    revert::undo(&pool, &image, undo_snapshot).await?;
+                }
                 volumes::extend(&pool, &image, bytes).await
             };
             leader.run([&pool], extend).await
         }
-        O::Revert { volume: Location { pool, image }, snapshot, is_encrypted } => {
-            let revert =
-                async move |[pool]: [_; 1]| volumes::revert(&pool, &image, &snapshot, is_encrypted).await;
+        O::Revert { volume: Location { pool, image }, snapshot, undo_snapshot, is_encrypted } => {
+            let revert = async move |[pool]: [_; 1]| {
+                revert::revert(&pool, &image, &snapshot, &undo_snapshot, is_encrypted).await
+            };
             leader.run([&pool], revert).await
         }
         O::Restore { volume: Location { pool, image }, size, layout, from, keys } => {
@@ -382,10 +414,10 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
             };
             leader.run([&from.pool, &to.pool], copy).await
         }
-        O::Manage { volume: Location { pool, image }, found_as, size, shared } => {
+        O::Manage { volume: Location { pool, image }, found_as, found_id, size, shared } => {
             leader
                 .run([&pool], async move |[pool]| {
-                    manage::manage(&pool, &found_as, &image, size, shared).await
+                    manage::manage(&pool, &found_as, found_id.as_deref(), &image, size, shared).await
                 })
                 .await
         }

@@ -4,9 +4,12 @@ import json
 import os
 import re
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from lockstep import kill, pid_of
 from o_http import IMAGES, Cloud, wait
 
 LOLIGO = os.environ["LOLIGO"]
@@ -30,6 +33,32 @@ def decrypt(stored: bytes, passphrase: str, work: Path) -> bytes:
     source = f"driver=luks,key-secret=key,file.filename={work}/stored"
     run("qemu-img", "convert", "--object", f"secret,id=key,file={work}/key", "--image-opts", source, f"{work}/plain")
     return (work / "plain").read_bytes()
+
+
+@contextmanager
+def cloud_past_its_timeouts(folder: Path) -> Iterator[None]:
+    """Starts a cloud whose clock is so far ahead that the next failure of a job is its last."""
+    [library] = [file for file in run("dpkg", "-L", "libfaketime").split() if file.endswith("libfaketimeMT.so.1")]
+    run("env", f"LD_PRELOAD={library}", "FAKETIME=+11m", "FAKETIME_DONT_FAKE_MONOTONIC=1", LOLIGO, "up", "--dir", str(folder))
+    yield
+    kill(pid_of(folder, "cloud"))
+    run(LOLIGO, "up", "--dir", str(folder))
+
+
+@contextmanager
+def full_pool(folder: Path, name: str) -> Iterator[None]:
+    def ceph(*words):
+        return run(LOLIGO, "ceph", "-c", str(folder / "ceph.conf"), "osd", "pool", *words)
+
+    def is_full():
+        [pool] = [pool for pool in json.loads(ceph("ls", "detail", "-f", "json")) if pool["pool_name"] == name]
+        return "full_quota" in pool["flags_names"]
+
+    ceph("set-quota", name, "max_bytes", "1")
+    wait("the pool's being full", is_full, True)
+    yield
+    ceph("set-quota", name, "max_bytes", "0")
+    wait("the pool's being full", is_full, False)
 
 
 class Cluster:

@@ -133,7 +133,7 @@ impl Store {
         };
 
         match job {
-            O::Copy { .. } | O::Manage { .. } | O::ManageSnapshot { .. } => {
+            O::Copy { .. } | O::Tag { .. } | O::Manage { .. } | O::ManageSnapshot { .. } => {
                 panic!("nothing moves here: {job:?}")
             }
             O::Sweep => return JobOutcome::Later(Duration::from_secs(300)),
@@ -225,6 +225,7 @@ fn target(job: &JobSpec) -> String {
             | O::Copy { to: volume, .. }
             | O::Manage { volume, .. }
             | O::Share { volume, .. }
+            | O::Tag { volume, .. }
             | O::Reimage { volume, .. }
             | O::Extend { volume, .. }
             | O::Revert { volume, .. }

@@ -4,6 +4,8 @@
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FoundImage {
     pub name: String,
+    /// Its RBD id, if it was opened.
+    pub id: Option<String>,
     pub bytes: u64,
     /// A client watches it.
     pub is_open: bool,
@@ -20,4 +22,11 @@ pub fn is_internal_snapshot(name: &str) -> bool {
         || name.starts_with("image-of-")
         || name.starts_with("loligo-backup.")
         || name.starts_with("loligo-server.")
+}
+
+/// True for an image's name that others may give to another image. Those of OpenStack and of this cloud begin
+/// with a UUID, or with `volume-` and one.
+pub fn is_reusable_name(name: &str) -> bool {
+    let Some(uuid) = name.strip_prefix("volume-").unwrap_or(name).get(..36) else { return true };
+    !uuid.split('-').map(str::len).eq([8, 4, 4, 4, 12])
 }

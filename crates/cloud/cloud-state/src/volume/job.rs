@@ -112,13 +112,17 @@ pub enum VolumeJob {
         /// They are off.
         shared: bool,
     },
-    /// Make it as large as this.
+    /// Note the volume's id in its image.
+    Tag { volume: Location, id: String },
+    /// End or undo what an interrupted job has left, and make it as large as this.
     Extend {
         volume: Location,
         /// GiB.
         size: u64,
         /// Its image begins with a LUKS header.
         is_encrypted: bool,
+        /// The RBD snapshot to return to first, if the image has it.
+        undo_snapshot: Option<String>,
     },
     /// Make it as it was in a snapshot.
     Revert {
@@ -126,6 +130,8 @@ pub enum VolumeJob {
         /// Its image begins with a LUKS header.
         is_encrypted: bool,
         snapshot: String,
+        /// The RBD snapshot that keeps its former content meanwhile.
+        undo_snapshot: String,
     },
     /// Make it what a backup has; make it first if it is not there.
     Restore {
@@ -183,6 +189,8 @@ pub enum VolumeJob {
         volume: Location,
         /// The image's name so far.
         found_as: String,
+        /// Its RBD id, unless an earlier release has taken the request.
+        found_id: Option<String>,
         /// GiB.
         size: u64,
         /// As [`VolumeJob::Share`] leaves it.
@@ -205,6 +213,30 @@ pub enum VolumeJob {
 }
 
 impl VolumeJob {
+    /// The image of an existing volume that it reads or changes.
+    pub fn existing_image(&self) -> Option<&Location> {
+        match self {
+            VolumeJob::Create { content, .. } => content.location(),
+            VolumeJob::Share { volume, .. }
+            | VolumeJob::Extend { volume, .. }
+            | VolumeJob::Revert { volume, .. }
+            | VolumeJob::Reimage { volume, .. }
+            | VolumeJob::Restore { volume, .. }
+            | VolumeJob::Replace { disk: volume, .. }
+            | VolumeJob::Delete { volume }
+            | VolumeJob::ManageSnapshot { volume, .. }
+            | VolumeJob::Snapshot { volume, .. }
+            | VolumeJob::Copy { from: volume, .. }
+            | VolumeJob::Backup(volume, _) => Some(volume),
+            VolumeJob::Export { image, logins, .. } => (!logins.is_empty()).then_some(image),
+            // No other image has a snapshot with this UUID.
+            VolumeJob::Unsnapshot { .. } => None,
+            VolumeJob::Tag { .. } | VolumeJob::Manage { .. } | VolumeJob::Unbackup(_) | VolumeJob::Sweep => {
+                None
+            }
+        }
+    }
+
     /// The pools that it works in.
     pub fn pools(&self) -> Vec<&CephPool> {
         match self {
@@ -212,6 +244,7 @@ impl VolumeJob {
                 [volume].into_iter().chain(content.location()).map(|at| &at.pool).collect()
             }
             VolumeJob::Share { volume, .. }
+            | VolumeJob::Tag { volume, .. }
             | VolumeJob::Extend { volume, .. }
             | VolumeJob::Revert { volume, .. }
             | VolumeJob::Replace { disk: volume, .. }

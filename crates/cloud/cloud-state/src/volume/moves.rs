@@ -79,6 +79,9 @@ pub struct MoveResult {
 pub struct Discard {
     pub backend: String,
     pub image: String,
+    /// The id of the volume that the image is tagged with. Earlier releases ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tag: Option<String>,
 }
 
 impl Row for Move {

@@ -2,6 +2,7 @@
 
 use super::encryption::{BackupEncryption, EncryptionSpec, VolumeKey};
 use super::exports::Export;
+use super::found::is_reusable_name;
 use super::groups::{Group, GroupSnapshot, GroupStatus, GroupType};
 use super::moves::{Discard, Move, MoveResult, Swap};
 use crate::index::{Entries, IndexKey};
@@ -48,7 +49,7 @@ crate::table::tables! {
         quotas: Quota,
         /// Counters of projects.
         usage: Usage,
-        /// Volumes and backups that were removed from Ceph, and are checked once more.
+        /// Deletions that an earlier release meant to repeat.
         gone: Gone,
         /// The state of the RBD features of volumes that are shared, or were.
         sharing: Sharing,
@@ -260,13 +261,23 @@ pub struct Volume {
     pub encryption: Option<VolumeKey>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    // Earlier releases drop the next three fields when they change the record, and may do so.
+    /// Its imported image was tagged with its id.
+    #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
+    pub is_tagged: bool,
+    /// While it is being managed: the RBD id of the image that the request has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found_id: Option<String>,
+    /// After a revert or rollback that has not ended: the RBD snapshot that settling returns it to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo_snapshot: Option<String>,
     pub created: Timestamp,
     pub updated: Option<Timestamp>,
 }
 
 impl Volume {
-    /// True while it waits for the end of work that a reset of its status has broken off. Its task is then
-    /// to grow to the size that it has: a volume has one job at a time, and this one changes nothing.
+    /// True while work that has failed, or that a reset of its status has broken off, is ended or undone. Its
+    /// task is then to grow to the size that it has, since a volume has one job at a time.
     pub fn is_settling(&self) -> bool {
         self.task == Some(Task::Extend(self.size))
     }
@@ -453,8 +464,8 @@ pub struct Usage {
     pub counts: BTreeMap<String, u64>,
 }
 
-/// A volume or backup that was deleted. Somebody who was told to make it may have been late: a member that
-/// has just lost the lead, say. So it is removed once more after some time.
+/// A deleted volume or backup that releases up to 0.5 remove once more, by a name that may be another image's
+/// by then. This one only drops the record: former leaders are fenced, so nothing is made behind a deletion.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Gone {
     pub id: String,
@@ -492,6 +503,11 @@ impl Row for Volume {
             entries.add(VolumesBy::Backend(backend)).sum([self.size, 0, 0]);
         }
 
+        if let Some(image) = &self.placement.image {
+            entries.add(VolumesBy::Image(image));
+            entries.extend((is_reusable_name(image) && !self.is_tagged).then_some(VolumesBy::Untagged));
+        }
+
         entries.extend(self.task.is_some().then_some(VolumesBy::Busy));
         entries.extend(self.why.is_some().then_some(VolumesBy::Failed));
         entries.extend(self.multiattach.then_some(VolumesBy::Multiattach));
@@ -522,6 +538,10 @@ pub enum VolumesBy<'a> {
     Group(&'a str),
     /// With the sum of their GiB.
     Backend(&'a str),
+    /// By [`Placement::image`].
+    Image(&'a str),
+    /// Those whose images need a tag, and lack it.
+    Untagged,
     /// Those that want work.
     Busy,
     /// Those that have the reason of a failure.

@@ -14,6 +14,7 @@ const AT_ONCE: usize = 16;
 
 async fn inspect<R: Host>(pool: &Pool<R>, name: &str) -> Result<FoundImage, Errno> {
     let image = Image::open(pool, name, &Open { read_only: true, ..Open::default() }).await?;
+    let id = Some(image.id().to_owned());
     let bytes = image.size();
     let snaps = image.snaps().await;
     let watchers = pool.watchers(names::header(image.id())).await;
@@ -21,7 +22,14 @@ async fn inspect<R: Host>(pool: &Pool<R>, name: &str) -> Result<FoundImage, Errn
 
     let snaps = snaps?.into_iter().map(|snap| snap.info).filter(|snap| snap.namespace.kind == snap_ns::USER);
     let snapshots = snaps.map(|snap| (snap.name, snap.image_size)).collect();
-    Ok(FoundImage { name: name.to_owned(), bytes, is_open: !watchers?.is_empty(), snapshots, problem: None })
+    Ok(FoundImage {
+        name: name.to_owned(),
+        id,
+        bytes,
+        is_open: !watchers?.is_empty(),
+        snapshots,
+        problem: None,
+    })
 }
 
 /// The images of a pool, without a look into them.
@@ -54,15 +62,23 @@ pub async fn inventory<R: Host>(pool: Pool<R>, only: Option<String>) -> Result<V
     Ok(found.into_inner())
 }
 
-/// Renames an image to a volume's name, and gives it the volume's GiB.
+/// Renames an image to a volume's name, and gives it the volume's GiB. `image_id` is the one that
+/// the name `old` must still have.
 pub async fn manage<R: Host>(
     pool: &Pool<R>,
     old: &str,
+    image_id: Option<&str>,
     new: &str,
     size: u64,
     shared: bool,
 ) -> Result<(), Fail> {
     if id(pool, new).await.at(new)?.is_none() {
+        if let Some((present, found)) = id(pool, old).await.at(old)?.zip(image_id)
+            && present != found
+        {
+            return Err(Fail::never(format!("another image has taken the name {old}")));
+        }
+
         forget_name(pool, new).await?;
         match directory::rename(pool, old, new).await {
             Err(Errno::ENOENT) => return Err(Fail::never(format!("image {old} is not there"))),

@@ -14,11 +14,13 @@ pub mod exports;
 pub mod fence;
 pub mod files;
 pub mod hosts;
+pub mod identity;
 mod intake;
 pub mod manage;
 mod mkfs;
 pub mod moves;
 pub mod overwrite;
+pub mod revert;
 pub mod rights;
 pub mod server_snapshots;
 pub mod servers;
@@ -26,6 +28,7 @@ pub mod trash;
 mod unpack;
 pub mod volumes;
 
+use cloud_core::volume::is_reusable_name;
 use messages::OsdFlags;
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Header, Image, Open, directory, header, names, overrides};
@@ -38,8 +41,6 @@ use types::{Errno, SnapId};
 
 /// Bytes of a GiB.
 pub const GIB: u64 = 1 << 30;
-/// Behind the name of an image that is being made.
-const NEW: &str = ".new";
 /// Behind the name of an image that waits until nobody shares its bytes. Cinder has the same suffix.
 const DELETED: &str = ".deleted";
 /// Behind the name of a snapshot that exists for one clone.
@@ -119,6 +120,11 @@ async fn open_pool<R: Host>(rados: R, name: &str) -> Result<Pool<R>, Errno> {
     Ok(Pool { flags: OsdFlags::FULL_TRY, ..Pool::open(rados, name).await? })
 }
 
+/// The pool for steps that must succeed even when it has reached its quota.
+fn forced<R: Host>(pool: &Pool<R>) -> Pool<R> {
+    Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() }
+}
+
 /// One of the cluster's pools.
 pub async fn pool<R: Host>(rados: &R, name: &str) -> Result<Pool<R>, Fail> {
     match open_pool(rados.clone(), name).await {
@@ -166,13 +172,18 @@ fn staging_name(name: &str) -> String {
     backup_core::swap::staging_name(name, 0)
 }
 
+/// The name of an image while [`build`] makes it. Beside an imported image, `NAME.new` may be anybody's.
+fn unfinished_name(name: &str) -> String {
+    if is_reusable_name(name) { format!("{name}.loligo-new") } else { format!("{name}.new") }
+}
+
 /// Makes an image, if there is none of this name. `make` gets the name that it has meanwhile.
 pub async fn build<R: Host>(
     pool: &Pool<R>,
     name: &str,
     make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
-    let new = format!("{name}{NEW}");
+    let new = unfinished_name(name);
     discard(pool, &new).await?;
     if id(pool, name).await.at(name)?.is_some() {
         return Ok(());
@@ -248,6 +259,15 @@ pub async fn with<R: Host, T>(
     closed.map(|()| done)
 }
 
+/// Takes a snapshot of an image that nobody writes to, unless an earlier attempt has. That one may lack its
+/// object map, which RBD does without, but it has the right bytes.
+async fn ensure_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fail> {
+    match image.snap_create(name).await {
+        Ok(()) | Err(Errno::EEXIST) => Ok(()),
+        Err(e) => Err(e).at(name),
+    }
+}
+
 /// Removes a user's snapshot. Clones of it keep what they share.
 pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fail> {
     image.finish_snap_removals().await.at(name)?;
@@ -273,17 +293,26 @@ pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fa
 
 /// Removes an image, and what [`build`] or [`overwrite`] may have left of it. Its clones stay whole.
 pub async fn remove<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
-    discard(pool, &format!("{name}{NEW}")).await?;
-    discard(pool, &staging_name(name)).await?;
+    remove_leftovers(pool, name).await?;
     discard(pool, name).await
+}
+
+async fn remove_leftovers<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
+    discard(pool, &unfinished_name(name)).await?;
+    discard(pool, &staging_name(name)).await
 }
 
 /// Moves an image to the trash, if there is one of this name.
 async fn discard<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     let Some(id) = id(pool, name).await.at(name)? else { return forget_name(pool, name).await };
+    move_to_trash(pool, name, &id).await
+}
+
+async fn move_to_trash<R: Host>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Fail> {
     // A pool's first deletion makes the object that lists its trash.
-    let pool = Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() };
-    directory::trash_move_as(&pool, name, &id, &format!("{name}{DELETED}"), Duration::ZERO).await.at(name)
+    directory::trash_move_as(&forced(pool), name, id, &format!("{name}{DELETED}"), Duration::ZERO)
+        .await
+        .at(name)
 }
 
 /// Removes the object of a name that the directory does not have. A renaming that broke off leaves one.

@@ -6,12 +6,11 @@
 //! a deleted one.
 
 use super::volumes::change;
-use super::{At, CLONE_SNAP, DELETED, Fail, discard, id, remove_snap, staging_name};
+use super::{At, CLONE_SNAP, DELETED, Fail, discard, forced, id, remove_snap, staging_name};
 use backup::StagingImage;
 use backup::partial_copy::{self, Content};
 use backup::replace::{self, Former};
 use cloud_core::volume::half_written;
-use messages::OsdFlags;
 use rados::Local;
 use rados_core::Pool;
 use rbd_core::{Image, directory, metadata, names};
@@ -34,9 +33,19 @@ fn failure(error: replace::Error, name: &str) -> Result<(), Fail> {
     }
 }
 
+async fn find(pool: &Pool<Local>, name: &str) -> Result<Former, Fail> {
+    let former = Former::find(pool, name).await.at(name)?;
+    former.ok_or_else(|| Fail::never(format!("image {name} is not there")))
+}
+
+/// Fails while others use a disk that is to be overwritten in place.
+pub(super) async fn check_free(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
+    find(pool, name).await?.check_free(pool).await.or_else(|e| failure(e, name))
+}
+
 async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
     // A swap that has begun must end, also in a pool that the staging image has filled.
-    let pool = Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() };
+    let pool = forced(pool);
     let new_image = staging_name(name);
     let label = trash_label(name);
     let swapped = replace::swap_names(&pool, name, &new_image, staging_id, &label, Duration::ZERO);
@@ -90,7 +99,7 @@ pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
         match directory::id_of(pool, name).await {
             Ok(opened) if opened == staging_id => return swap(pool, name, &staging_id).await,
             Ok(_) => {
-                let aborted = abort_copy(pool, name, &staging_id).await;
+                let aborted = abort_copy(&forced(pool), name, &staging_id).await;
                 with_warning(pool, name, &staging_id, aborted).await?;
             }
             Err(Errno::ENOENT) => {}
@@ -191,12 +200,7 @@ pub async fn refill(
     source: &str,
     fill: impl AsyncFnOnce(&Image<Local>) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
-    let find = async || {
-        let former = Former::find(pool, name).await.at(name)?;
-        former.ok_or_else(|| Fail::never(format!("image {name} is not there")))
-    };
-
-    let former = find().await?;
+    let former = find(pool, name).await?;
     former.await_free(pool).await.or_else(|e| failure(e, name))?;
     let make = async |new_image: &str| {
         imitate(pool, new_image, &former).await?;
@@ -210,7 +214,11 @@ pub async fn refill(
 
         // What is in the way shows here, so that the staging image is discarded.
         former.await_free(pool).await.or_else(|e| failure(e, name))?;
-        find().await?.check_snapshots(pool, &staging_id).await.or_else(|e| failure(e, name))
+        let present = find(pool, name).await?;
+        if present.id != former.id {
+            return Err(Fail::never(format!("another image has taken the name {name}")));
+        }
+        present.check_snapshots(pool, &staging_id).await.or_else(|e| failure(e, name))
     };
     let staging_id = make_staging_image(pool, name, make).await?;
 

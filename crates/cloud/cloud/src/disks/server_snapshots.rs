@@ -3,9 +3,9 @@
 //! A rollback works in place, so it copies nothing and keeps newer snapshots. Until it has ended on all
 //! disks, the snapshot [`UNDO_SNAPSHOT`] has the former content of each.
 
+use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
-use super::{At, Fail, open, remove_snap, with};
-use backup::replace::{self, Former};
+use super::{At, Fail, Stop, open, remove_snap, with};
 use cloud_core::compute::UNDO_SNAPSHOT;
 use cloud_core::volume::{SnapshotJob, SnapshotStage};
 use rados::Local;
@@ -20,7 +20,7 @@ struct Disk {
 }
 
 /// `pools` are those of the job's images, in their order.
-pub async fn execute(pools: Vec<Pool<Local>>, job: SnapshotJob) -> Result<(), Fail> {
+pub async fn execute(pools: Vec<Pool<Local>>, job: SnapshotJob, stop: Stop) -> Result<(), Fail> {
     let images = pools.into_iter().zip(job.images);
     let disks = images.map(|(pool, (at, id))| Disk { pool, image: at.image, snapshot: snap_name(&id) });
     let disks: Vec<Disk> = disks.collect();
@@ -36,6 +36,9 @@ pub async fn execute(pools: Vec<Pool<Local>>, job: SnapshotJob) -> Result<(), Fa
     }
 
     for disk in &disks {
+        // The volumes of a rollback that is given up have jobs of their own.
+        stop.check().at(&disk.image)?;
+
         match job.stage {
             SnapshotStage::Remove => remove(disk, &[&new, &disk.snapshot]).await?,
             SnapshotStage::Prepare => prepare(disk).await?,
@@ -121,13 +124,7 @@ async fn has_any_undo_snapshot(disks: &[Disk]) -> Result<bool, Fail> {
 
 async fn prepare(disk: &Disk) -> Result<(), Fail> {
     let Disk { pool, image: name, snapshot } = disk;
-    let former = Former::find(pool, name).await.at(name)?;
-    let former = former.ok_or_else(|| Fail::never(format!("image {name} is not there")))?;
-    match former.check_free(pool).await {
-        Ok(()) => {}
-        Err(replace::Error::Refused(why)) => return Err(Fail::later(why)),
-        Err(replace::Error::Failed(errno)) => return Err(errno).at(name),
-    }
+    check_free(pool, name).await?;
 
     let keep_content = async |image: &Image<Local>| {
         size_at(image, snapshot)?;

@@ -2,7 +2,7 @@
 
 use super::overwrite::rebuild;
 use super::volumes::NewImage;
-use super::{At, Fail, Stop, build, mkfs, open, remove, remove_snap, with};
+use super::{At, Fail, Stop, build, ensure_snap, mkfs, open, remove, remove_snap, with};
 use cloud_core::Timestamp;
 use cloud_core::compute::{BEFORE_RESIZE, DiskJob, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
@@ -81,10 +81,7 @@ async fn config<R: Host>(vms: &Pool<R>, name: &str, content: &ConfigDrive) -> Re
 }
 
 async fn grow<R: Host>(disk: &Image<R>, bytes: u64) -> Result<(), Fail> {
-    match disk.snap_create(BEFORE_RESIZE).await {
-        Ok(()) | Err(Errno::EEXIST) => {}
-        Err(e) => return Err(e).at(BEFORE_RESIZE),
-    }
+    ensure_snap(disk, BEFORE_RESIZE).await?;
 
     if disk.size() >= bytes {
         return Ok(());

@@ -2,9 +2,9 @@
 
 use super::overwrite::refill;
 use super::unpack::{PIECE, Zeros, changed, unpack};
-use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, defaults, encryption, open, open_at, remove_snap, with};
+use super::{At, CLONE_SNAP, Fail, Stop, build, defaults, encryption, open, open_at, remove_snap, with};
 use cloud_core::storage::Layout;
-use cloud_core::volume::{Content, VolumeKey, image_bytes};
+use cloud_core::volume::{Content, VolumeKey};
 use diskimage::Format;
 use rados::Local;
 use rados_core::{Host, Pool};
@@ -257,26 +257,6 @@ pub async fn extend<R: Host>(pool: &Pool<R>, volume: &str, bytes: u64) -> Result
         image.resize(bytes, false, |_, _| ()).await.at("extending the volume")
     };
     change(pool, volume, grow).await
-}
-
-/// Makes a volume as it was in a snapshot.
-pub async fn revert<R: Host>(
-    pool: &Pool<R>,
-    volume: &str,
-    snapshot: &str,
-    is_encrypted: bool,
-) -> Result<(), Fail> {
-    let back = async |image: &Image<R>| {
-        const WHAT: &str = "going back to the snapshot";
-        image.snap_rollback(&snap_name(snapshot), |_, _| ()).await.at(WHAT)?;
-        // A snapshot that was made elsewhere may end within a GiB.
-        let whole = image_bytes(
-            image.size().saturating_sub(image_bytes(0, is_encrypted)).div_ceil(GIB),
-            is_encrypted,
-        );
-        if image.size() < whole { image.resize(whole, false, |_, _| ()).await.at(WHAT) } else { Ok(()) }
-    };
-    change(pool, volume, back).await
 }
 
 /// Takes a snapshot of a volume.

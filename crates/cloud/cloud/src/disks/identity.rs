@@ -1,0 +1,83 @@
+//! The tag by which an image with a reusable name is known as a volume's ([`cloud_core::volume::identity`]).
+
+use super::volumes::NewImage;
+use super::{At, Fail, build, forced, forget_name, id, move_to_trash, remove_leftovers};
+use cloud_core::volume::{VolumeJob, image_bytes};
+use rados_core::{Host, Pool};
+use rbd_core::{directory, metadata, names};
+use types::Errno;
+
+/// The key of the image's metadata that has the volume's id.
+const TAG_KEY: &str = "loligo.volume_id";
+
+/// What a volume's name leads to.
+enum Lookup {
+    Missing,
+    /// The volume's image, by its RBD id.
+    Own(String),
+    Foreign,
+}
+
+async fn look_up<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<Lookup, Errno> {
+    let Some(image_id) = id(pool, name).await? else { return Ok(Lookup::Missing) };
+    match metadata::get(pool, &names::header(&image_id), TAG_KEY).await {
+        Ok(tag) if tag == volume.as_bytes() => Ok(Lookup::Own(image_id)),
+        Ok(_) | Err(Errno::ENOENT) => Ok(Lookup::Foreign),
+        Err(e) => Err(e),
+    }
+}
+
+/// Tags the image with this name, if there is one.
+pub async fn tag<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
+    let Some(image_id) = id(pool, name).await.at(name)? else { return Ok(()) };
+    metadata::set(&forced(pool), &names::header(&image_id), TAG_KEY, volume.as_bytes()).await.at(name)
+}
+
+/// Fails if a volume's name belongs to another image now.
+pub async fn check<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
+    match look_up(pool, name, volume).await.at(name)? {
+        Lookup::Missing | Lookup::Own(_) => Ok(()),
+        Lookup::Foreign => Err(Fail::never(format!(
+            "another image has taken the name {name}: its metadata {TAG_KEY} is not {volume}"
+        ))),
+    }
+}
+
+/// Sees to it that the image which this job puts in the place of a missing one has the tag. A staging image
+/// otherwise inherits it from the image that it replaces.
+pub async fn tag_replacement<R: Host>(pool: &Pool<R>, job: &VolumeJob, volume: &str) -> Result<(), Fail> {
+    match job {
+        VolumeJob::Replace { staging, .. } => tag(pool, staging, volume).await,
+        VolumeJob::Restore { volume: at, size, layout, .. }
+        | VolumeJob::Reimage { volume: at, size, layout, .. } => {
+            // In the middle of a swap the name is not listed, but opens an image.
+            match directory::id_of(pool, &at.image).await {
+                Err(Errno::ENOENT) => {}
+                found => return found.map(drop).at(&at.image),
+            }
+
+            // An imported volume is never encrypted.
+            let bytes = image_bytes(*size, false);
+            let make = async |name: &str| {
+                NewImage { pool, name, bytes, order: layout.order }.empty().await?;
+                tag(pool, name, volume).await
+            };
+            build(pool, &at.image, make).await
+        }
+        _ => Ok(()),
+    }
+}
+
+/// As [`super::remove`], but another image that has taken the volume's name stays.
+pub async fn remove<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
+    remove_leftovers(pool, name).await?;
+
+    match look_up(pool, name, volume).await.at(name)? {
+        Lookup::Own(image_id) => move_to_trash(pool, name, &image_id).await,
+        Lookup::Missing => forget_name(pool, name).await,
+        Lookup::Foreign => {
+            tracing::warn!("image {name} is not removed: it is not that of volume {volume}");
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! A volume's revert to one of its snapshots.
+//!
+//! It works in place. From before its first write until after its last, an undo snapshot has the volume's
+//! former content. So a volume without that snapshot is whole, and one with it can be made whole.
+
+use super::overwrite::check_free;
+use super::volumes::{change, snap_name};
+use super::{At, Fail, GIB, ensure_snap, forced, open, remove_snap, with};
+use cloud_core::volume::image_bytes;
+use rados::Local;
+use rados_core::Pool;
+use rbd_core::Image;
+
+/// Makes a volume as it was in a snapshot. If that is lost, the volume keeps its former content.
+pub async fn revert(
+    pool: &Pool<Local>,
+    volume: &str,
+    snapshot: &str,
+    undo_snapshot: &str,
+    is_encrypted: bool,
+) -> Result<(), Fail> {
+    const WHAT: &str = "going back to the snapshot";
+
+    let snapshot = snap_name(snapshot);
+    if !has_snapshot(pool, volume, &snapshot).await? {
+        undo(pool, volume, undo_snapshot).await?;
+        return Err(Fail::never(format!("image {volume} has no snapshot {snapshot}")));
+    }
+
+    // A snapshot would take the exclusive lock from a writer, and a shared volume has no such lock.
+    check_free(pool, volume).await?;
+    change(&forced(pool), volume, async |image: &Image<Local>| ensure_snap(image, undo_snapshot).await)
+        .await?;
+
+    let roll_back = async |image: &Image<Local>| {
+        image.snap_rollback(&snapshot, |_, _| ()).await.at(WHAT)?;
+
+        // Without the exclusive lock it may have been removed meanwhile, and then it has given zeros.
+        image.refresh().await.at(WHAT)?;
+        image.header().user_snap(&snapshot).map(drop).at(WHAT)?;
+
+        // A snapshot that was made elsewhere may end within a GiB.
+        let gib = image.size().saturating_sub(image_bytes(0, is_encrypted)).div_ceil(GIB);
+        let bytes = image_bytes(gib, is_encrypted);
+        if image.size() < bytes { image.resize(bytes, false, |_, _| ()).await.at(WHAT) } else { Ok(()) }
+    };
+    change(pool, volume, roll_back).await?;
+
+    change(&forced(pool), volume, async |image: &Image<Local>| remove_snap(image, undo_snapshot).await).await
+}
+
+/// Gives a volume the content of its undo snapshot, if it has that, and removes the snapshot.
+pub async fn undo(pool: &Pool<Local>, volume: &str, undo_snapshot: &str) -> Result<(), Fail> {
+    // A pool's quota may be the very reason why the volume is half written.
+    let pool = &forced(pool);
+
+    if has_snapshot(pool, volume, undo_snapshot).await? {
+        check_free(pool, volume).await?;
+        let roll_back = async |image: &Image<Local>| {
+            image.snap_rollback(undo_snapshot, |_, _| ()).await.at("bringing the former content back")
+        };
+        change(pool, volume, roll_back).await?;
+    }
+
+    change(pool, volume, async |image: &Image<Local>| remove_snap(image, undo_snapshot).await).await
+}
+
+async fn has_snapshot(pool: &Pool<Local>, volume: &str, snapshot: &str) -> Result<bool, Fail> {
+    let has_it = async |image: &Image<Local>| Ok(image.header().user_snap(snapshot).is_ok());
+    with(open(pool, volume).await?, has_it).await
+}
