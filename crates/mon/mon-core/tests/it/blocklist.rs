@@ -132,3 +132,24 @@ fn an_address_is_removed_by_the_name_that_the_list_shows() {
         assert_eq!(covers(&w, "10.5.5.5:0"), op == "add");
     }
 }
+
+#[test]
+fn an_entry_is_prolonged_and_never_shortened() {
+    let mut w = World::new(1);
+    let mut add = json!({"prefix": "osd blocklist", "blocklistop": "add", "addr": "10.5.5.5:0/77"});
+    for seconds in [10, 20, 30, 60, 5] {
+        add["expire"] = seconds.into();
+        assert_eq!(run(&mut w, add.clone()).0, 0);
+        assert_eq!(output(&mut w, "osd blocklist ls", "plain").lines().count(), 1);
+    }
+
+    // Ceph's OSDs look only for this form.
+    let entry = EntityAddr::new(AddrType::Any, "10.5.5.5:0".parse().unwrap(), 77);
+    for second in 0..50 {
+        w.advance(1);
+        assert!(w.core.osdmap().blocklist.contains_key(&entry), "it has ended after {second} s");
+    }
+
+    (0..20).for_each(|_| w.advance(1));
+    assert!(w.core.osdmap().blocklist.is_empty());
+}

@@ -4,6 +4,7 @@
 //! networks, with the length of the prefix in the place of the nonce.
 
 use crate::osd;
+use crate::osd::blocklist::merge_extensions;
 use crate::run::Run::{self, Osd, Read};
 use crate::state::View;
 use command::print::{bare, fmt_g};
@@ -113,12 +114,16 @@ fn add(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest, entry: EntityAd
     }
 
     let until = v.now + Duration::from_secs_f64(seconds);
-    list_for(osd.next(), &entry).insert(entry, until);
+    if entry.kind == AddrType::Cidr {
+        list_for(osd.next(), &entry).insert(entry, until);
+    } else {
+        osd.blocklist_until(entry, until);
+    }
     done(format!("blocklisting {} until {until} ({} sec)", show(&entry), fmt_g(seconds, 6)))
 }
 
 fn remove(osd: &mut osd::Pending<'_>, entry: EntityAddr) -> Answer {
-    // Releases up to 0.3 stored an address with the protocol that the command named.
+    // An extension has another protocol, and so may an entry of releases up to 0.3.
     let is_it = |listed: &EntityAddr| (listed.sock, listed.nonce) == (entry.sock, entry.nonce);
     let map = osd.peek();
     let list = if entry.kind == AddrType::Cidr { &map.range_blocklist } else { &map.blocklist };
@@ -139,10 +144,11 @@ fn list(v: &View, a: &CommandRequest) -> Answer {
     };
 
     let map = &v.osd.map;
-    let mut output = part(&map.blocklist, "addr")?;
+    let addresses = merge_extensions(&map.blocklist);
+    let mut output = part(&addresses, "addr")?;
     let ranges = part(&map.range_blocklist, "range")?;
     output.data.extend(ranges.data);
-    output.outs = format!("listed {} entries", map.blocklist.len() + map.range_blocklist.len());
+    output.outs = format!("listed {} entries", addresses.len() + map.range_blocklist.len());
     Ok(output)
 }
 

@@ -1,5 +1,6 @@
 //! `osd dump`: the OSDMap as JSON and text, and one pool in both forms.
 
+use crate::osd::blocklist::merge_extensions;
 use command::print::stringify_f32;
 use command::print::{addrvec, legacy};
 use serde_json::{Map, Value, json};
@@ -294,7 +295,7 @@ pub(crate) fn map_json(m: &OsdMap) -> Value {
         "min_compat_client": release::name(m.min_compat_client()),
         "require_osd_release": release::name(m.require_osd_release), "pools": pools, "osds": osds, "osd_xinfo": xinfo,
         "pg_upmap": upmap, "pg_upmap_items": items, "pg_temp": pg_temp, "primary_temp": primary_temp,
-        "blocklist": block(&m.blocklist), "range_blocklist": block(&m.range_blocklist),
+        "blocklist": block(&merge_extensions(&m.blocklist)), "range_blocklist": block(&m.range_blocklist),
         "erasure_code_profiles": *m.erasure_code_profiles, "removed_snaps_queue": snaps(&m.removed_snaps_queue),
         "new_removed_snaps": snaps(&m.new_removed_snaps), "new_purged_snaps": snaps(&m.new_purged_snaps), "crush_node_flags": node_flags(m),
         "device_class_flags": class_flags(m), "stretch_mode": {
@@ -374,7 +375,7 @@ pub(crate) fn map_text(m: &OsdMap) -> String {
         s += &format!("primary_temp {p} {o}\n");
     }
 
-    for (a, t) in m.blocklist.iter() {
+    for (a, t) in &merge_extensions(&m.blocklist) {
         s += &format!("blocklist {} expires {t}\n", command::print::bare(a));
     }
 
