@@ -68,6 +68,12 @@ pub trait Host: Rados + 'static {
         self.spawn(async move { then(rados.ask(request).await) });
     }
 
+    /// How often this client has sent any request again. An OSD recognizes a resend only among the last few
+    /// thousand writes of its PG, so a write during which this count has risen may have run twice.
+    fn resends(&self) -> u64 {
+        0
+    }
+
     /// An option's value in the client's configuration; stock's default where there is none.
     fn option(&self, name: &str) -> String {
         types::options::find(name).map_or_else(String::new, |o| o.default.to_owned())

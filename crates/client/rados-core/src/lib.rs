@@ -19,6 +19,7 @@ mod access;
 mod client;
 mod counts;
 mod event;
+pub mod fence;
 pub mod fuzz;
 pub mod lock;
 pub mod monitors;

@@ -175,6 +175,11 @@ impl Conf {
         self.config.borrow_mut().set(Source::Override, name, value)
     }
 
+    /// Gives an option another default. A value in a file or in the monitors' database still wins.
+    pub fn set_default(&self, name: &str, value: &str) -> Result<(), SetError> {
+        self.config.borrow_mut().set(Source::Default, name, value)
+    }
+
     /// An option's value: as it was set, or stock's default. `None` when there is no such option.
     pub fn get(&self, name: &str) -> Option<String> {
         let config = self.config();

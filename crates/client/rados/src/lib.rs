@@ -28,7 +28,8 @@ pub use conf::{Conf, ConfError, take_options};
 pub use local::{ConnectError, FsEvent, Local};
 pub use messages::OsdFlags;
 pub use rados_core::{
-    Answer, Ask, AskId, Cursor, Host, Object, Op, Pool, Rados, WatchEvent, Watched, lock, monitors, op, pool,
+    Answer, Ask, AskId, Cursor, Host, Object, Op, Pool, Rados, WatchEvent, Watched, fence, lock, monitors,
+    op, pool,
 };
 pub use resident::Resident;
 pub use types::Errno;

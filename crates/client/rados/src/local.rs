@@ -706,6 +706,10 @@ impl Host for Local {
         Local::ask_then(self, self.ask_id(), request, then);
     }
 
+    fn resends(&self) -> u64 {
+        self.0.shell.core.borrow().counts().resent
+    }
+
     fn option(&self, name: &str) -> String {
         self.0.shell.admin.conf().get(name).unwrap_or_default()
     }

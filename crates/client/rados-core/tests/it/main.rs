@@ -1,5 +1,6 @@
 //! The client from outside.
 
 mod client;
+mod fence;
 mod op;
 mod watches;
