@@ -122,21 +122,26 @@ def shut_out_for_long():
 before = shut_out_for_long()
 # (A guest that is shut out cannot even close its image.)
 with contextlib.suppress(librbd.ConnectionShutdown), contextlib.ExitStack() as guests:
+    # This one loses its lock first, and with it its watch. That blocklists it only for an hour.
+    unlocked = guest()
+    unlocked.write(b"old", 0)
     writer, reader = guest(), guest()
+    (owner,) = writer.lock_get_owners()
+    writer.lock_break(owner["mode"], owner["owner"])
     writer.write(b"old", 0)
     ok(f"{service} --down")
     ok("server delete booted")
     until("volume", "root", "available")
     heir, failed = guest(), 0
     heir.write(b"new", 0)
-    for old in [writer, reader]:
+    for old in [writer, reader, unlocked]:
         try:
             old.write(b"bad", 0)
         except librbd.Error:
             failed += 1
     found = heir.read(0, 3)
-same((failed, found), (2, b"new"))
-same(shut_out_for_long() - before, 2)
+same((failed, found), (3, b"new"))
+same(shut_out_for_long() - before, 3)
 ok(f"{service} --up")
 
 say("an agent that was dead hears what it missed")

@@ -1,11 +1,13 @@
 """See takeover.sh."""
 
+import json
 import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 
-from support.gateways import PATIENCE, SECRET, Gateway, export, loligo, make_pools, owner, refusal, say, wait_until
+from support.gateways import LOLIGO, PATIENCE, SECRET, Gateway, export, loligo, make_pools, owner, refusal, run, say, wait_until
 from support.initiator import CHECK_CONDITION, CONFLICT, GOOD, Libiscsi, Session, read_cdb, write_cdb
 
 ROUNDS = 250
@@ -25,6 +27,12 @@ def login(gateway, iqn, **how):
 
 def fences():
     return len(loligo("ceph osd blocklist ls").splitlines())
+
+
+def blocklist():
+    """The days that each entry has left."""
+    entries = json.loads(loligo("ceph osd dump -f json"))["blocklist"]
+    return {address: (datetime.fromisoformat(end).timestamp() - time.time()) / 86400 for address, end in entries.items()}
 
 
 def gets_no_answer(session):
@@ -139,3 +147,24 @@ wait_until("the export is let go", lambda: owner(disk) is None)
 a.process.kill()
 loligo(f"iscsi gateway rm {a.portal}")
 assert loligo("iscsi gateway ls") == "" and "iscsi_gateway" not in loligo("rados -p iscsi ls")
+
+a.start()
+b.start()
+for name, fence in [
+    ("takeover", lambda iqn: login(b, iqn)),
+    ("revocation", lambda iqn: loligo(f"iscsi login rm {iqn} user")),
+]:
+    say(f"a {name} prolongs the short entry of a broken lock")
+    iqn = export(name, "user")
+    writer = login(a, iqn)
+    assert writer.write(0, block("first")) == GOOD
+    a.process.send_signal(signal.SIGSTOP)
+    (lock,) = json.loads(loligo(f"rbd lock ls disks/{name} --format json"))
+    run(LOLIGO, "rbd", "lock", "rm", f"disks/{name}", lock["id"], lock["locker"])
+    (address,) = (address for address, days in blocklist().items() if days < 1)
+
+    fence(iqn)
+    loligo(f"ceph osd blocklist add {address} 1")
+    assert blocklist()[address] > 29
+    a.process.send_signal(signal.SIGCONT)
+    a.wait_for_start()

@@ -1,6 +1,7 @@
 //! One daemon serves a pool at a time. It holds the lock that stock's daemons use, and is fenced when it
 //! dies.
 
+use rados::fence::{self, DAEMON_TERM};
 use rados::lock::Lock;
 use rados::{Errno, Local, Op, Pool, WatchEvent, Watched};
 use rbd::header::LOCK;
@@ -60,7 +61,7 @@ impl Presence {
                 if pool.watchers(OBJECT).await?.iter().any(|watcher| watcher.name == holder.entity) {
                     return Ok(false);
                 }
-                rbd::shut_out(&pool.rados, &rbd::blocklist_name(&facts.addr), 0).await?;
+                fence::raise_or_renew(&pool.rados, &fence::entry_name(&facts.addr), DAEMON_TERM).await?;
                 match pool.break_lock(OBJECT, LOCK, &holder).await {
                     Ok(()) | Err(Errno::ENOENT) => {}
                     Err(e) => return Err(e),

@@ -13,7 +13,7 @@ use cloud_core::storage::{Account, CephPool, HOST_USER, Storage};
 use cloud_core::volume::FoundImage;
 use host_state::source::Credential;
 use rados::{Conf, Local};
-use rados_core::{Pool, Rados};
+use rados_core::{Pool, Rados, fence};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -167,6 +167,10 @@ impl Ceph {
             conf.set(name, &value).map_err(|e| describe(&e))?;
         }
 
+        // A snapshot breaks the lock of a frozen guest. Once that entry has ended, no fence finds the guest.
+        let term = fence::GUEST_TERM.as_secs().to_string();
+        conf.set_default("rbd_blocklist_expire_seconds", &term).map_err(|e| describe(&e))?;
+
         Ok(self.thread.connect(conf).await)
     }
 
@@ -212,7 +216,7 @@ impl Ceph {
 
         let connection = self.connect_as(account, &login).await?;
         let identify = async |local: Local| {
-            let address = local.addrs().0.first().map(rbd_core::blocklist_name).unwrap_or_default();
+            let address = local.addrs().0.first().map(fence::entry_name).unwrap_or_default();
             Ok((local.map().fsid.to_string(), address))
         };
         let (fsid, address) = connection.run(identify).await?;
@@ -265,7 +269,7 @@ impl Ceph {
         let mut last = std::fs::read_to_string(&path).ok().filter(|last| !last.is_empty());
         if let Some(address) = last.clone()
             && let Err(e) =
-                connection.run(async move |local| Ok(rbd_core::shut_out(&local, &address, 0).await)).await?
+                connection.run(async move |local| Ok(fence::blocklist(&local, &address, None).await)).await?
         {
             tracing::warn!(
                 "{account} cannot blocklist its last client ({e}); it needs mon 'profile rbd' for that"

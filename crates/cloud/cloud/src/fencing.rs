@@ -13,15 +13,13 @@ use crate::requests::Requests;
 use cloud_core::members::Command;
 use cloud_core::storage::{Account, CephPool};
 use rados::Local;
-use rados_core::{Pool, Rados};
+use rados_core::{Pool, Rados, fence};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::net::IpAddr;
 use std::rc::Rc;
 use tokio::sync::Mutex;
-
-/// A former leader may stand still for so many seconds. Then the blocklist forgets its clients.
-const BLOCKLIST_SECONDS: u64 = 7 * 86_400;
 
 /// The election epoch and the address of a user's client that is recorded.
 type Recorded = Mutex<Option<(u64, String)>>;
@@ -63,7 +61,7 @@ impl Fencing {
         {
             let stale = stale.clone();
             let blocklist =
-                async move |local| Ok(rbd_core::shut_out(&local, &stale, BLOCKLIST_SECONDS).await);
+                async move |local| Ok(fence::raise_or_renew(&local, &stale, fence::DAEMON_TERM).await);
             let Err(e) = client.connection.run(blocklist).await? else { continue };
             let why = format!(
                 "{account} cannot blocklist a former leader ({e}); it needs mon 'profile rbd' for that"
@@ -97,6 +95,22 @@ impl Leadership {
 
     pub fn ceph(&self) -> &Ceph {
         &self.fencing.ceph
+    }
+
+    /// The addresses of the hosts that may run guests which have lost their disks. `None` if one of these
+    /// hosts has reported none.
+    pub fn silent_addresses(&self) -> Option<BTreeSet<IpAddr>> {
+        let machine = self.fencing.requests.raft_group.machine();
+        let compute = &machine.state().compute;
+        let fenced = compute.fences.iter().map(|fence| &fence.host);
+        let with_leftovers = compute.leftovers.iter().map(|leftover| &leftover.host);
+
+        let mut addresses = BTreeSet::new();
+        for host in fenced.chain(with_leftovers) {
+            let reported = compute.ceph_addresses.get(host).filter(|row| !row.addresses.is_empty())?;
+            addresses.extend(&reported.addresses);
+        }
+        Some(addresses)
     }
 
     /// A user's client, once it is recorded and those of former leaders are blocklisted.

@@ -254,7 +254,8 @@ async fn for_disks(leader: &Leadership, job: DiskJob, stop: Stop) -> Result<(), 
         DiskJob::Fence(images) => {
             for Location { pool, image } in images {
                 let image = image.clone();
-                leader.run([pool], async move |[pool]| fence(&pool, &image).await).await?;
+                let hosts = leader.silent_addresses();
+                leader.run([pool], async move |[pool]| fence(&pool, &image, hosts).await).await?;
             }
             return Ok(());
         }

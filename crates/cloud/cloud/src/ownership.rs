@@ -14,7 +14,7 @@ use cloud_core::storage::Account;
 use messages::OsdFlags;
 use rados::Local;
 use rados_core::op::Cmp;
-use rados_core::{Op, Pool, Rados};
+use rados_core::{Op, Pool, Rados, fence};
 use runtime::System;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ use types::Errno;
 /// Holds the record. A full cluster still takes an xattr, and deletions must go on there.
 const XATTR: &[u8] = b"owner";
 /// A former member may be paused for any time, so its clients are blocklisted for ten years.
-const BLOCKLIST_SECONDS: u64 = 10 * 365 * 86_400;
+const FENCE_TERM: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// Between two checks of the record.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A successful check holds for so long.
@@ -281,7 +281,7 @@ async fn swap(
 
 async fn blocklist(local: Local, addresses: Vec<String>) -> Result<(), Errno> {
     for address in addresses {
-        rbd_core::shut_out(&local, &address, BLOCKLIST_SECONDS).await?;
+        fence::raise_or_renew(&local, &address, FENCE_TERM).await?;
     }
     // Another client may have blocklisted them. An OSD serves this one only when it has the same map.
     local.await_map(None).await;

@@ -90,7 +90,7 @@ impl<R: Host> Gateway<R> {
                 return Err(StartError::PortalInUse(me.portal));
             }
             tracing::info!("the last gateway at {} did not stop in order, and is fenced", me.portal);
-            peers::fence(store, &earlier.value).await?;
+            peers::fence_predecessor(store, &earlier.value).await?;
         }
 
         Ok(())

@@ -148,13 +148,14 @@ impl<R: Host> Unit<R> {
     }
 
     /// Before CHAP: redirects to a living owner, or claims a free export. libiscsi follows a redirect only at
-    /// this point, so the claim cannot wait. Nothing is opened or fenced yet.
+    /// this point, so the claim cannot wait. Nothing is opened yet, and no further gateway is blocklisted.
     pub async fn route(&self) -> Result<(), Refusal> {
         let _alone = self.enter().await?;
         self.claim(None).await.map(drop)
     }
 
-    /// Becomes the owner, unless there is nothing to log in to. Only an authenticated login fences.
+    /// Becomes the owner, unless there is nothing to log in to. Only an authenticated login fences an owner
+    /// that is not blocklisted.
     async fn claim(&self, login: Option<&Login>) -> Result<Option<Entry>, Refusal> {
         let Node { store, me, me_stored, .. } = &*self.node;
         let failed = |what| move |error| unavailable(&self.node, what, error);
@@ -177,7 +178,7 @@ impl<R: Host> Unit<R> {
             }
 
             self.check_running()?;
-            if let Some(owner) = owner.filter(|owner| !peers::is_fenced(self.node.rados(), owner)) {
+            if let Some(owner) = owner.filter(|owner| !peers::is_blocklisted(self.node.rados(), owner)) {
                 if !self.was_just_silent(&owner) {
                     let reply =
                         peers::notify(store, &owner, None).await.map_err(failed("asking the owner"))?;
@@ -192,7 +193,11 @@ impl<R: Host> Unit<R> {
                     return Ok(None);
                 }
                 tracing::warn!("{}: its owner at {} does not answer, and is fenced", self.iqn, owner.portal);
-                peers::fence(store, &owner).await.map_err(failed("fencing the owner"))?;
+            }
+
+            // An entry that is there already may be the short one of a broken lock.
+            if let Some(owner) = owner {
+                peers::fence_predecessor(store, &owner).await.map_err(failed("fencing the owner"))?;
             }
 
             let change = Change::new()

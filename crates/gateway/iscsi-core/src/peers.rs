@@ -6,7 +6,8 @@
 use crate::records::{Instance, Iqn};
 use crate::store::{Change, Store, key};
 use bytes::Bytes;
-use rados_core::Rados;
+use rados_core::fence::{self, DAEMON_TERM, FenceError};
+use rados_core::{Host, Rados};
 use std::time::Duration;
 use types::Errno;
 
@@ -14,8 +15,6 @@ use types::Errno;
 const SILENCE: Duration = Duration::from_secs(5);
 /// Between two notifies while a gateway has no watch: it may be making a new one.
 const RETRY: Duration = Duration::from_millis(500);
-/// How long a fence lasts: a frozen gateway must still find it when it thaws.
-const FENCE_SECONDS: u64 = 30 * 24 * 3600;
 
 /// A gateway's reply: it has done what the notify asked.
 pub(crate) const DONE: &[u8] = b"done";
@@ -34,7 +33,8 @@ pub(crate) fn mailbox(gateway: &Instance) -> String {
     format!("iscsi_gateway.{}", gateway.client)
 }
 
-pub(crate) fn is_fenced(rados: &impl Rados, gateway: &Instance) -> bool {
+/// True for any entry, however short and whoever has set it.
+pub(crate) fn is_blocklisted(rados: &impl Rados, gateway: &Instance) -> bool {
     rados.map().is_blocklisted(&gateway.addr)
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn notify<R: Rados>(
     let rados = &store.pool.rados;
     let payload = changed.map_or_else(Bytes::new, |iqn| iqn.to_string().into());
     for _ in 0..SILENCE.as_millis() / RETRY.as_millis() {
-        if is_fenced(rados, gateway) {
+        if is_blocklisted(rados, gateway) {
             break;
         }
 
@@ -65,12 +65,22 @@ pub(crate) async fn notify<R: Rados>(
     Ok(Reply::Silent)
 }
 
-/// Blocklists a gateway. The exports that name it as their owner are free then.
+/// Fences a gateway. The exports that name it as their owner are free then. EAGAIN while it has a shorter
+/// entry that the monitors cannot prolong.
 pub(crate) async fn fence<R: Rados>(store: &Store<R>, gateway: &Instance) -> Result<(), Errno> {
-    let rados = &store.pool.rados;
-    if !is_fenced(rados, gateway) {
-        rbd_core::shut_out(rados, &rbd_core::blocklist_name(&gateway.addr), FENCE_SECONDS).await?;
+    match fence::raise(&store.pool.rados, &fence::entry_name(&gateway.addr), DAEMON_TERM).await {
+        Ok(()) => unregister(store, gateway).await,
+        Err(FenceError::Refused(errno)) => Err(errno),
+        Err(error @ FenceError::EndsEarly(_)) => {
+            tracing::warn!("the gateway at {} cannot be fenced yet: {error}", gateway.portal);
+            Err(Errno::EAGAIN)
+        }
     }
+}
+
+/// The same for a gateway's successor, which stays to renew such an entry.
+pub(crate) async fn fence_predecessor<R: Host>(store: &Store<R>, gateway: &Instance) -> Result<(), Errno> {
+    fence::raise_or_renew(&store.pool.rados, &fence::entry_name(&gateway.addr), DAEMON_TERM).await?;
     unregister(store, gateway).await
 }
 

@@ -1,9 +1,10 @@
 //! Ganesha's sessions with CephFS, one for each export: which there are, and their fencing.
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use futures_util::future::try_join_all;
-use rados::{Local, Rados, monitors};
-use serde_json::{Value, json};
+use rados::fence::{self, DAEMON_TERM};
+use rados::{Local, Rados};
+use serde_json::Value;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -12,7 +13,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
-use types::{AddrType, EntityAddr};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -54,22 +54,19 @@ pub async fn list(sockets: &Path) -> anyhow::Result<Vec<Session>> {
 }
 
 pub fn is_fenced(rados: &Local, address: &str) -> bool {
-    let parsed = address.split_once('/').and_then(|(sock, nonce)| {
-        Some(EntityAddr { kind: AddrType::Any, nonce: nonce.parse().ok()?, sock: Some(sock.parse().ok()?) })
-    });
-    parsed.is_some_and(|addr| rados.map().is_blocklisted(&addr))
+    fence::parse_entry(address).is_some_and(|addr| rados.map().is_blocklisted(&addr))
 }
 
-/// Blocklists sessions. The MDS then ends them, and their caps go to others.
+/// Fences the sessions of a Ganesha that may only be frozen. The MDS ends them, and their caps go to others.
 pub async fn fence(rados: &Local, addresses: &[String]) -> anyhow::Result<()> {
-    let blocklist = async |address: &String| {
-        let command = json!({"prefix": "osd blocklist", "blocklistop": "add", "addr": address});
-        let answer = monitors::command(rados, &command.to_string(), Default::default()).await;
-        ensure!(answer.code >= 0, "cannot blocklist {address}: {} ({})", answer.text, answer.code);
-        Ok(())
-    };
+    let fences = addresses.iter().map(|address| fence::raise_or_renew(rados, address, DAEMON_TERM));
+    try_join_all(fences).await.context("cannot blocklist the former sessions")?;
+    Ok(())
+}
 
-    rados.await_map(None).await;
-    try_join_all(addresses.iter().filter(|address| !is_fenced(rados, address)).map(blocklist)).await?;
+/// The same for a Ganesha that has ended. Its entries are short, so that restarts do not fill the map.
+pub async fn evict(rados: &Local, addresses: &[String]) -> anyhow::Result<()> {
+    let entries = addresses.iter().map(|address| fence::blocklist(rados, address, None));
+    try_join_all(entries).await.context("cannot blocklist Ganesha's sessions")?;
     Ok(())
 }

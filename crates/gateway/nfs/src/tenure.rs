@@ -138,10 +138,16 @@ impl Holding<'_> {
     }
 
     /// Ganesha leaves its sessions open. If no successor came, they would block other clients for minutes.
-    async fn release(&self) -> anyhow::Result<()> {
+    async fn release(&self, has_served: bool) -> anyhow::Result<()> {
         let store = &self.daemon.store;
         let record = self.record.take();
-        sessions::fence(&store.pool.rados, &record.sessions).await?;
+        if has_served {
+            sessions::evict(&store.pool.rados, &record.sessions).await?;
+        } else {
+            // The record may still name the former holder's sessions.
+            sessions::fence(&store.pool.rados, &record.sessions).await?;
+        }
+
         store.rewrite_lease(&Record { epoch: record.epoch, ..Record::default() }).await.map_err(failed)
     }
 }
@@ -171,6 +177,7 @@ pub async fn hold(
         lost = holding.keep_lease(watchdog.as_ref()) => ended(lost),
         served = holding.serve(&mut ip, &mut ganesha, changes) => ended(served),
     };
+    let has_served = ganesha.is_some();
 
     // The address outlasts Ganesha, so that clients see their connections end.
     if let Some(ganesha) = ganesha {
@@ -182,7 +189,7 @@ pub async fn hold(
     drop(watchdog);
     daemon.folder.clear();
 
-    match timeout(RELEASE_TIMEOUT, holding.release()).await {
+    match timeout(RELEASE_TIMEOUT, holding.release(has_served)).await {
         Ok(Ok(())) => tracing::info!("the lease is released"),
         Ok(Err(e)) => tracing::info!("the lease is not released: {e:#}"),
         Err(_) => tracing::info!("the lease is left to run out"),

@@ -38,6 +38,9 @@ impl ClusterArgs {
 
         // Else each image that is opened would be logged.
         conf.set("debug_rbd", "0")?;
+
+        // A snapshot breaks the lock of a frozen guest. Once that entry has ended, no fence finds the guest.
+        conf.set_default("rbd_blocklist_expire_seconds", &rados::fence::GUEST_TERM.as_secs().to_string())?;
         Ok(conf)
     }
 

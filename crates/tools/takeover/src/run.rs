@@ -92,11 +92,11 @@ impl<'a> Run<'a> {
         ensure!(fsid == *planned, "this is the cluster {fsid}, but the takeover is that of {planned}");
 
         if let Some(address) = &self.journal.unfenced {
-            rbd::shut_out(&cluster.rados, address, 0)
+            rados::fence::blocklist(&cluster.rados, address, None)
                 .await
                 .context("cannot blocklist the interrupted command")?;
         }
-        self.journal.unfenced = cluster.rados.addrs().0.first().map(rbd::blocklist_name);
+        self.journal.unfenced = cluster.rados.addrs().0.first().map(rados::fence::entry_name);
         self.save()?;
 
         if self.journal.progress.interrupted().is_some_and(Step::opens_images) {

@@ -1,18 +1,20 @@
 //! [`fence`]: takes a disk away from a guest whose host does not answer.
 //!
 //! The guest is known by its watch, or by its lock: that stays when the guest cannot reach the cluster.
+//! After somebody has broken that lock, only a short blocklist entry at the host's address is left of it.
 
 use super::{At, Fail, id};
+use rados_core::fence::{self, DAEMON_TERM, GUEST_TERM, entry_name};
 use rados_core::{Host, Pool};
-use rbd_core::{blocklist_name, header, names, shut_out};
+use rbd_core::{header, names};
 use std::collections::BTreeSet;
-use types::{EntityName, Errno};
-
-/// Seconds for which a guest is blocklisted. It would write again after the cluster's usual hour.
-const BLOCKLIST_SECONDS: u64 = 365 * 86_400;
+use std::net::IpAddr;
+use types::{EntityName, Errno, OsdMap};
 
 /// Blocklists all other clients of an image. The image's next writer breaks their lock.
-pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
+///
+/// `hosts` has the addresses at which the guest may be, if they are known.
+pub async fn fence<R: Host>(pool: &Pool<R>, name: &str, hosts: Option<BTreeSet<IpAddr>>) -> Result<(), Fail> {
     let Some(id) = id(pool, name).await.at(name)? else { return Ok(()) };
     let what = format!("shutting the guest out of {name}");
     let clients = match clients(pool, &id).await {
@@ -20,11 +22,33 @@ pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
         clients => clients.at(&what)?,
     };
     for client in clients {
-        shut_out(&pool.rados, &client, BLOCKLIST_SECONDS).await.at(&what)?;
+        fence::raise_or_renew(&pool.rados, &client, GUEST_TERM).await.at(&what)?;
         tracing::warn!("{client} is blocklisted: it had {name}, and its host does not answer");
     }
 
+    // A lock is broken only after its owner is blocklisted, so this map has the entry.
+    pool.rados.await_map(None).await;
+    for client in briefly_blocklisted(&pool.rados.map(), hosts.as_ref()) {
+        fence::raise_or_renew(&pool.rados, &client, GUEST_TERM).await.at(&what)?;
+        tracing::warn!("{client} stays blocklisted: it may have had {name}");
+    }
+
     Ok(())
+}
+
+/// The single clients at some addresses whose entries end soon.
+fn briefly_blocklisted(map: &OsdMap, hosts: Option<&BTreeSet<IpAddr>>) -> BTreeSet<String> {
+    let mut clients = BTreeSet::new();
+    for addr in map.blocklist.keys() {
+        // A daemon's address has a port.
+        let Some(sock) = addr.sock.filter(|sock| sock.port() == 0 && addr.nonce != 0) else { continue };
+        let name = entry_name(addr);
+        let ends_soon = fence::end(map, &name) < Some(map.modified + DAEMON_TERM / 2);
+        if ends_soon && hosts.is_none_or(|hosts| hosts.contains(&sock.ip())) {
+            clients.insert(name);
+        }
+    }
+    clients
 }
 
 /// Fails while another client has an image open.
@@ -37,7 +61,7 @@ pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fai
 
     let own = EntityName::client(pool.rados.global_id());
     match watchers.into_iter().find(|watcher| watcher.name != own) {
-        Some(watcher) => Err(Fail::later(format!("{} still has {name} open", blocklist_name(&watcher.addr)))),
+        Some(watcher) => Err(Fail::later(format!("{} still has {name} open", entry_name(&watcher.addr)))),
         None => Ok(()),
     }
 }
@@ -51,6 +75,6 @@ async fn clients<R: Host>(pool: &Pool<R>, id: &str) -> Result<BTreeSet<String>, 
     // (An address without a nonce stands for all clients of its host.)
     Ok(all
         .filter(|(name, addr)| *name != own && addr.nonce != 0)
-        .map(|(_, addr)| blocklist_name(&addr))
+        .map(|(_, addr)| entry_name(&addr))
         .collect())
 }

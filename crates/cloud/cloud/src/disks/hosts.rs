@@ -5,15 +5,14 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hostnet::probe;
 use rados::Local;
+use rados_core::fence::{self, FenceError};
 use rados_core::{Pool, Rados, monitors};
-use rbd_core::shut_out;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
-use types::osdmap::OsdMap;
 use types::{AddrVec, Errno, ObjectLocator};
 
-/// A fence ends when it is lifted, so its entries outlast any host. Ceph cannot prolong one.
+/// A fence ends when it is lifted, so its entries outlast any host.
 const EXPIRY: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// The OSDs of a dead machine are marked down within so many seconds of the probe.
 const OSD_DOWN_SECONDS: u32 = 20;
@@ -24,27 +23,19 @@ fn entry(address: IpAddr, nonce: u32) -> String {
     format!("{}/{nonce}", SocketAddr::new(address, 0))
 }
 
-/// The end of the entry that fences an address, in seconds since 1970.
-fn fenced_until(map: &OsdMap, address: IpAddr) -> Option<u64> {
-    let mut entries = map.blocklist.iter();
-    let found =
-        entries.find(|(entry, _)| entry.nonce == 0 && entry.sock == Some(SocketAddr::new(address, 0)));
-    found.map(|(_, until)| until.sec.into())
-}
-
-/// Blocklists an address for some seconds.
-async fn blocklist(rados: &Local, user: &str, entry: &str, seconds: u64) -> Result<(), Fail> {
-    shut_out(rados, entry, seconds).await.map_err(|e| match e {
-        Errno::EPERM | Errno::EACCES => {
+fn failure(user: &str, address: IpAddr, error: FenceError) -> Fail {
+    match error {
+        FenceError::Refused(Errno::EPERM | Errno::EACCES) => {
             Fail::later(format!("{user} needs mon 'profile rbd' to blocklist a host"))
         }
-        e => Fail::later(format!("blocklisting: {e}")),
-    })
+        error => Fail::later(format!("blocklisting {address}: {error}")),
+    }
 }
 
 /// Succeeds if the user may blocklist. The entry hits nobody, because no client has that nonce.
 pub async fn try_blocklist(rados: &Local, user: &str, address: IpAddr) -> Result<(), Fail> {
-    blocklist(rados, user, &entry(address, 1), 1).await
+    let result = fence::blocklist(rados, &entry(address, 1), Some(Duration::from_secs(1))).await;
+    result.map_err(|errno| failure(user, address, FenceError::Refused(errno)))
 }
 
 fn among(addresses: &BTreeSet<IpAddr>, all: &AddrVec) -> Option<IpAddr> {
@@ -116,10 +107,9 @@ pub async fn raise(
     }
 
     for address in addresses {
-        blocklist(&rados, user, &entry(address, 0), EXPIRY.as_secs()).await?;
-        let soon = u64::from(rados.now().sec) + 365 * 86_400;
-        if fenced_until(&rados.map(), address).is_none_or(|until| until < soon) {
-            return Err(Fail::later(format!("the blocklist has an entry for {address} that ends too soon")));
+        match fence::raise(&rados, &entry(address, 0), EXPIRY).await {
+            Err(FenceError::EndsEarly(end)) if end >= rados.now() + fence::GUEST_TERM => {}
+            result => result.map_err(|error| failure(user, address, error))?,
         }
         tracing::warn!("all Ceph clients at {address} are blocklisted: their host has failed");
     }
@@ -172,8 +162,12 @@ async fn query_primaries(pool: &Pool<Local>) {
 /// Takes the addresses off the blocklist. An operator may have done that.
 pub async fn lift(rados: Local, user: &str, addresses: BTreeSet<IpAddr>) -> Result<(), Fail> {
     rados.await_map(None).await;
-    for address in addresses.into_iter().filter(|address| fenced_until(&rados.map(), *address).is_some()) {
+    for address in addresses {
         let addr = entry(address, 0);
+        if fence::end(&rados.map(), &addr).is_none() {
+            continue;
+        }
+
         let command = serde_json::json!({"prefix": "osd blocklist", "blocklistop": "rm", "addr": addr});
         let response = monitors::command(&rados, &command.to_string(), Bytes::new()).await;
         if response.code < 0 {

@@ -1,9 +1,10 @@
 //! Who has a file system mounted.
 
 use crate::cluster::Cluster;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use bytes::Bytes;
 use fs_types::stored::SessionRecord;
+use rados::fence::{self, DAEMON_TERM};
 use serde_json::json;
 use takeover_core::file_systems::{FileSystem, sessions};
 use types::{EntityAddr, EntityType};
@@ -65,9 +66,9 @@ impl Sessions {
     /// Keeps a subvolume's clone that is under way from writing to the pools that the file system leaves.
     pub async fn fence_manager(&self, cluster: &Cluster) -> anyhow::Result<()> {
         for addr in &self.of_manager {
-            cluster
-                .mon(json!({"prefix": "osd blocklist", "blocklistop": "add", "addr": addr.to_string()}))
-                .await?;
+            fence::raise_or_renew(&cluster.rados, &fence::entry_name(addr), DAEMON_TERM)
+                .await
+                .context("cannot blocklist the manager's session")?;
         }
         Ok(())
     }
