@@ -151,6 +151,8 @@ pub const SCRIPTS: &[Row] = &[
     ("kernel/rbd", "wire", Short, 25, 0.8),
     ("kernel/tickets", "wire", Long, 120, 0.4),
     ("l_ceph", "tools", Long, 30, 0.7),
+    ("librbd/beside_stock", "client", Long, 1850, 0.4),
+    ("librbd/lease_stock", "client", Long, 190, 0.1),
     ("librbd/mirror", "client", Long, 10, 0.8),
     ("librbd/release_18", "client", Short, 5, 0.7),
     ("m_mirror", "osd", Long, 125, 0.3),
