@@ -114,8 +114,8 @@ async def trash_and_restore(round):
     image_id = await round.operator.call("on_image", name, "id")
     await round.operator.call("close", name)
     async with round.beside_writers():
-        await round.operate("on_pool", "trash_move", name, done="ENOENT")
-        await round.operate("on_pool", "trash_restore", image_id, name, done="ENOENT")
+        await round.operate("on_pool", "trash_move", name, done=["ENOENT"])
+        await round.operate("on_pool", "trash_restore", image_id, name, done=["ENOENT"])
 
 
 @operation
@@ -124,7 +124,7 @@ async def remove(round):
     await round.family.check_image(round.image)
     await round.family.call_all("close", name)
     async with round.under_fault():
-        await round.operate("on_pool", "remove", name, done="ENOENT")
+        await round.operate("on_pool", "remove", name, done=["ENOENT"])
 
     require(name not in await round.family.pick_client().call("on_pool", "list"), f"{name} has outlived its removal")
     round.family.images.remove(round.image)
@@ -135,7 +135,7 @@ async def remove(round):
 
 async def toggle(round, features, paused=()):
     async with round.beside_writers(paused=paused):
-        await round.on_image("update_features", features, not round.image.features & features, done="EINVAL")
+        await round.on_image("update_features", features, not round.image.features & features, done=["EINVAL"])
     round.image.features ^= features
 
 
@@ -181,7 +181,7 @@ async def snap_create(round):
     name = new_name("snap")
     async with round.beside_writers():
         start = now()
-        await round.on_image("create_snap", name, done="EEXIST")
+        await round.on_image("create_snap", name, done=["EEXIST"])
         round.image.add_snapshot(name, start, snapshot_end(round, round.image))
 
 
@@ -205,7 +205,7 @@ async def snap_create_twice(round):
 async def snap_remove(round, snapshot):
     await round.family.check_snapshot(round.image, snapshot)
     async with round.beside_writers():
-        await round.on_image("remove_snap", snapshot.name, done="ENOENT")
+        await round.on_image("remove_snap", snapshot.name, done=["ENOENT"])
     del round.image.snapshots[snapshot.name]
 
 
@@ -213,7 +213,7 @@ async def snap_remove(round, snapshot):
 async def snap_rename(round, snapshot):
     name = new_name("snap")
     async with round.beside_writers():
-        await round.on_image("rename_snap", snapshot.name, name, done="ENOENT")
+        await round.on_image("rename_snap", snapshot.name, name, done=["ENOENT", "EEXIST"])
     round.image.snapshots[name] = round.image.snapshots.pop(snapshot.name)
     snapshot.name = name
 
@@ -221,14 +221,14 @@ async def snap_rename(round, snapshot):
 @operation
 async def protect(round, snapshot):
     async with round.beside_writers():
-        await round.on_image("protect_snap", snapshot.name, done="EBUSY")
+        await round.on_image("protect_snap", snapshot.name, done=["EBUSY"])
     snapshot.is_protected = True
 
 
 @operation
 async def unprotect(round, snapshot):
     async with round.beside_writers():
-        await round.on_image("unprotect_snap", snapshot.name, done="EINVAL")
+        await round.on_image("unprotect_snap", snapshot.name, done=["EINVAL"])
     snapshot.is_protected = False
 
 
@@ -321,7 +321,7 @@ async def flatten(round):
     if round.operator.is_stock and round.image.features & MAPS:
         round.fault = None
     async with round.beside_writers(paused=round.stock_proxies()):
-        await round.on_image("flatten", done="EINVAL")
+        await round.on_image("flatten", done=["EINVAL"])
     round.image.detach()
 
 
@@ -346,14 +346,14 @@ async def flatten_by_new_map(round):
 @operation
 async def group_join(round):
     async with round.beside_writers():
-        await round.operate("on_member", round.family.group, "add_image", round.image.name, done="EEXIST")
+        await round.operate("on_member", round.family.group, "add_image", round.image.name, done=["EEXIST"])
     round.image.is_in_group = True
 
 
 @operation
 async def group_leave(round):
     async with round.beside_writers():
-        await round.operate("on_member", round.family.group, "remove_image", round.image.name, done="ENOENT")
+        await round.operate("on_member", round.family.group, "remove_image", round.image.name, done=["ENOENT"])
     round.image.is_in_group = False
 
 
@@ -375,7 +375,7 @@ async def group_snap_remove(round):
     for image in round.family.members():
         await round.family.check_snapshot(image, image.snapshots.pop(GROUP_SNAPSHOT))
     async with round.beside_writers():
-        await round.operate(*group_request(round, "remove_snap"), done="ENOENT")
+        await round.operate(*group_request(round, "remove_snap"), done=["ENOENT"])
 
 
 @operation

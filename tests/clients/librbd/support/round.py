@@ -43,8 +43,10 @@ class Round:
         self.operator = self.enlist(side)
         self.writers = [self.enlist(self.run.other_side(side))]
         if self.random.random() < 0.4:
-            self.writers.append(self.enlist())
+            # A stock operator would hand its work to a stock writer, which tests nothing of ours.
+            self.writers.append(self.enlist(self.writers[0].side if self.operator.is_stock else None))
 
+        self.touched = {image, image.parent_image, *family.members()} - {None}
         self.fault = draw(self.random, FAULT_WEIGHTS)
         self.is_writing = False
         self.was_repeated = False
@@ -112,6 +114,10 @@ class Round:
         elif fault is Fault.LONG_FREEZE:
             victim.is_lost = True
             await victim.freeze(BEYOND_WATCH_SECONDS)
+            # Stock may never return from a call during which it was fenced. Ours has to.
+            if victim.is_stock:
+                await asyncio.sleep(BEYOND_NOTIFY_SECONDS)
+                await victim.kill()
         else:
             await victim.kill()
 
@@ -164,10 +170,10 @@ class Round:
             await writer.call("on_image", name, kind, first * BLOCK_BYTES, count * BLOCK_BYTES)
         self.run.coverage[kind, writer.side] += 1
 
-    async def operate(self, *request, done=None, undo=None):
+    async def operate(self, *request, done=(), undo=None):
         """Has the operator make a call. If a fault interrupts it, it is repeated, after the request `undo`.
 
-        `done` is the error of a call whose work is already done. Stock can return it without a fault, since it repeats
+        `done` has the errors of a call whose work is already done. Stock can return one without a fault, since it repeats
         a request whenever the lock moves. The checks after the round show whether the work is done indeed.
         """
         for attempt in range(1, ATTEMPTS + 1):
@@ -178,7 +184,7 @@ class Round:
                 return
             except CallFailed as error:
                 self.was_repeated = True
-                if error.code == done and (self.operator.is_stock or self.has_casualty()):
+                if error.code in done and (self.operator.is_stock or self.has_casualty()):
                     return
                 # Stock also gives up with EROFS if the lock moves while it looks at the owner.
                 has_lost_race = self.operator.is_stock and error.code == "EROFS"
@@ -188,14 +194,14 @@ class Round:
             if self.operator.is_lost:
                 self.operator = self.enlist(self.operator.side)
 
-    async def on_image(self, *request, done=None):
+    async def on_image(self, *request, done=()):
         await self.operate("on_image", self.image.name, *request, done=done)
 
     async def finish(self):
         family = self.family
         if self.has_casualty():
             await family.replace_lost_clients()
-            for image in family.images:
+            for image in self.touched:
                 image.has_lost_client = True
 
         # An operator that died has not told the others of its change.
