@@ -112,14 +112,17 @@ impl<R: Host> Image<R> {
         {
             let op = self.hinted(may_be_new, writes(Op::write(), &ranges));
             let request = self.0.data.borrow().request(self.object_name(object), op);
-            return self
-                .rados()
-                .ask_then(request, move |answer| image.landed(object, answer.checked().map(drop)));
+            return self.rados().ask_then(request, move |answer| {
+                image
+                    .clone()
+                    .confirm_write(answer.checked().map(drop), move |result| image.landed(object, result));
+            });
         }
 
         self.rados().spawn(async move {
             // (The lock may be lost since the write was answered.)
             let mut result = if image.lacks_lock() { image.own().await } else { Ok(()) };
+            result = result.and_then(|()| image.check_may_write());
             for part in ranges.chunks(RANGES_MAX) {
                 if result.is_ok() {
                     result = image.write_object(object, |op| writes(op, part)).await;

@@ -2,16 +2,20 @@
 
 use crate::directory::{self, Create};
 use crate::header::{Header, Rbd, input};
-use crate::names;
-use crate::notify::{News, tell_all};
+use crate::migration::spec::Spec;
+use crate::notify::{News, tell_all, tell_until_heard};
 use crate::state::{Image, Open};
 use crate::sync::{AT_ONCE, GoOn, each};
+use crate::{metadata, names};
 use bytes::Bytes;
 use rados_core::{Host, Op, Pool};
 use std::cell::Cell;
 use types::osdmap::release;
 use types::rbd::{Child, Parent, feature, protection};
 use types::{Errno, PoolId, SnapId};
+
+/// Metadata that describes one image, and that its clones do not inherit.
+const PRIVATE_KEYS: [&str; 2] = [".rbd", "loligo."];
 
 /// How class `rbd` names the parent of clones of version 1.
 pub(crate) fn old_parent(pool: PoolId, id: &str, snap: SnapId) -> Bytes {
@@ -57,30 +61,49 @@ impl<R: Host> Image<R> {
         let size = snap.info.image_size;
         let how =
             Create { order: if how.order == 0 { header.layout.order() } else { how.order }, ..how.clone() };
-        let id = directory::create(to, name, size, &how).await?;
-        let mut attached = self.attach(to, &id, snap_id, size, is_old).await;
-        if attached.is_ok() && is_old && !planted!(CloneTrustsProtection) {
-            attached = self.confirm_old_clone(to, &id, snap_id).await;
-        }
+        let inherit = async |id: &str| -> Result<(), Errno> {
+            self.attach(to, id, snap_id, size, is_old).await?;
+            if is_old && !planted!(CloneTrustsProtection) {
+                self.check_protected(snap_id).await?;
+            }
+            self.check_not_migrated().await?;
 
-        if attached.is_err() {
-            directory::remove_parts(to, name, &id).await?;
-        }
+            for (key, value) in self.metadata().await? {
+                if !PRIVATE_KEYS.iter().any(|prefix| key.starts_with(prefix)) {
+                    metadata::set(to, &names::header(id), &key, &value).await?;
+                }
+            }
+            Ok(())
+        };
 
-        attached
+        // Without its parent it would read as zeros, so it opens only at the end.
+        let id = directory::create_unfinished(to, name, size, &how).await?;
+        let made = async {
+            inherit(&id).await?;
+            directory::finish(to, name, &id).await
+        };
+
+        let Err(e) = made.await else { return Ok(()) };
+        directory::ignore(Errno::EPERM, detach_child(to, &id, &self.as_parent(snap_id)?).await)?;
+        directory::remove_parts(to, name, &id).await?;
+        Err(e)
+    }
+
+    pub(crate) fn as_parent(&self, snap: SnapId) -> Result<Parent, Errno> {
+        let namespace = directory::namespace_name(self.pool())?;
+        Ok(Parent { pool: self.pool().id.0, namespace, image_id: self.id().into(), snap, head_overlap: None })
+    }
+
+    /// EROFS for an image that a migration gives up, and whose clones it may have moved already.
+    async fn check_not_migrated(&self) -> Result<(), Errno> {
+        Spec::load(self.pool(), self.id()).await?.map_or(Ok(()), |spec| spec.check_open(false))
     }
 
     /// Who ends a snapshot's protection marks it first, and then looks for clones. A clone enters the list
     /// first, and then looks at the mark. So one of the two sees the other.
-    async fn confirm_old_clone(&self, to: &Pool<R>, id: &str, snap: SnapId) -> Result<(), Errno> {
-        let is_protected = async {
-            let header = Header::load(&self.0.pool, &self.0.id, true).await?;
-            if header.snap(snap)?.protection == protection::PROTECTED { Ok(()) } else { Err(Errno::EINVAL) }
-        };
-
-        let Err(e) = is_protected.await else { return Ok(()) };
-        remove_old_child(to, id, old_parent(self.0.pool.id, &self.0.id, snap)).await?;
-        Err(e)
+    async fn check_protected(&self, snap: SnapId) -> Result<(), Errno> {
+        let header = Header::load(&self.0.pool, &self.0.id, true).await?;
+        if header.snap(snap)?.protection == protection::PROTECTED { Ok(()) } else { Err(Errno::EINVAL) }
     }
 
     pub(crate) async fn attach(
@@ -92,9 +115,7 @@ impl<R: Host> Image<R> {
         is_old: bool,
     ) -> Result<(), Errno> {
         let pool = &self.0.pool;
-        let namespace = directory::namespace_name(pool)?;
-        let parent =
-            Parent { pool: pool.id.0, namespace, image_id: self.0.id.clone(), snap, head_overlap: None };
+        let parent = self.as_parent(snap)?;
         let attach = Op::write().rbd("parent_attach", |e| {
             parent.encode_spec(e);
             e.u64(overlap);
@@ -139,13 +160,7 @@ impl<R: Host> Image<R> {
 
     /// Clones of a snapshot, of both versions.
     pub async fn children(&self, snap: SnapId) -> Result<Vec<Child>, Errno> {
-        let list =
-            self.0.pool.call(self.header_name(), "rbd", "children_list", &input(|e| e.put(&snap))).await;
-        let mut all: Vec<Child> = match list {
-            Ok(list) => denc::from_bytes(&list).map_err(|_| Errno::EIO)?,
-            Err(Errno::ENOENT | Errno::EOPNOTSUPP) => Vec::new(),
-            Err(e) => return Err(e),
-        };
+        let mut all = self.new_clones(snap).await?;
 
         let namespace = directory::namespace_name(&self.0.pool)?;
         for (pool, image_id) in self.old_clones(snap).await? {
@@ -155,14 +170,62 @@ impl<R: Host> Image<R> {
         Ok(all)
     }
 
+    /// Clones of version 2.
+    pub(crate) async fn new_clones(&self, snap: SnapId) -> Result<Vec<Child>, Errno> {
+        match self.0.pool.call(self.header_name(), "rbd", "children_list", &input(|e| e.put(&snap))).await {
+            Ok(list) => denc::from_bytes(&list).map_err(|_| Errno::EIO),
+            Err(Errno::ENOENT | Errno::EOPNOTSUPP) => Ok(Vec::new()),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Takes the clones off a snapshot's list whose pool was deleted, or whose flatten was interrupted at its
+    /// last step. They would keep the snapshot for ever.
+    pub(crate) async fn detach_former_clones(&self, snap: SnapId, clones: Vec<Child>) -> Result<(), Errno> {
+        let header = self.header();
+        let info = &header.snap(snap)?.info;
+
+        // The clone of an empty snapshot names no parent.
+        if clones.is_empty() || info.image_size == 0 {
+            return Ok(());
+        }
+
+        // A pool that is newer than our map would seem deleted.
+        self.rados().await_map(None).await;
+        for child in clones {
+            let pool = Pool { id: PoolId(child.pool), ..self.pool().in_namespace(child.namespace.clone()) };
+            match Header::load(&pool, &child.image_id, true).await {
+                Ok(header) if header.parent.is_none() => {
+                    tell_until_heard(&pool, names::header(&child.image_id), &News::HeaderUpdated).await?;
+                }
+                Err(Errno::ENOENT) => {}
+                // One clone is reason enough for the snapshot to stay.
+                _ => break,
+            }
+
+            let detach = Op::write().rbd("child_detach", |e| {
+                e.put(&snap);
+                e.put(&child);
+            });
+            match self.change_header(detach).await {
+                Err(Errno::ENOENT) => {
+                    remove_old_child(&pool, &child.image_id, old_parent(self.pool().id, self.id(), snap))
+                        .await?
+                }
+                detached => detached?,
+            }
+        }
+        Ok(())
+    }
+
     /// Copies all that the image shares with its parent, and parts from it. EINVAL without a parent. An error
     /// of `progress` ends it; it can be continued.
     pub async fn flatten<P: GoOn>(&self, progress: impl Fn(u64, u64) -> P) -> Result<(), Errno> {
-        {
+        let parent = {
             let _alone = self.alone().await?;
             self.check_not_migrating()?;
             let header = self.header();
-            let Some(parent) = header.parent.clone().filter(|_| header.overlap_at(SnapId::HEAD) > 0) else {
+            let Some(parent) = header.parent.clone().filter(|parent| parent.head_overlap.is_some()) else {
                 return Err(Errno::EINVAL);
             };
 
@@ -175,19 +238,18 @@ impl<R: Host> Image<R> {
             };
             each(AT_ONCE, 0..all, &work).await?;
 
-            let stays =
-                !header.has(feature::DEEP_FLATTEN) && header.snaps.values().any(|s| s.overlap.is_some());
-            let op = self.guarded().rbd("parent_detach", |_| {});
-            self.0.pool.operate(self.header_name(), op).await?;
-
-            // Snapshots that still share bytes keep the clone on the parent's list.
-            if !stays {
-                detach_child(&self.0.pool, &self.0.id, &parent).await?;
-            }
+            self.change_metadata(self.header_name(), self.guarded().rbd("parent_detach", |_| {})).await?;
             self.reload().await?;
-        }
+            parent
+        };
 
-        self.tell_update().await;
+        // Readers learn of it before the parent can go.
+        self.announce_to_all().await?;
+
+        // Snapshots that still share bytes keep the clone on the parent's list.
+        if self.header().parent.is_none() {
+            detach_child(&self.0.pool, &self.0.id, &parent).await?;
+        }
         Ok(())
     }
 
@@ -201,12 +263,11 @@ impl<R: Host> Image<R> {
             Err(e) => return Err(e),
         }
 
-        if self.parents_object(object).await?.is_empty() {
+        let pieces = self.parents_object(object).await?;
+        if pieces.is_empty() {
             return Ok(());
         }
-
-        self.will_exist(object..object + 1).await?;
-        self.copy_up(object).await
+        self.copy_up_and(object, &pieces, Op::write()).await
     }
 }
 
@@ -243,8 +304,8 @@ pub(crate) async fn detach_child<R: Host>(pool: &Pool<R>, id: &str, parent: &Par
     }
 
     match remove_trashed(&of_parent, parent).await {
-        // (A user who may only read the parent leaves the snapshot to its owner.)
-        Err(Errno::ENOENT | Errno::EPERM) => Ok(()),
+        // A user who may only read the parent, or cannot get its lock, leaves the snapshot to its owner.
+        Err(Errno::ENOENT | Errno::EPERM | Errno::EROFS) => Ok(()),
         done => done,
     }
 }

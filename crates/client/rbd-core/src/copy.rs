@@ -244,7 +244,7 @@ async fn new_image<R: Host>(
     let done = filled.and(closed);
     if done.is_err() {
         // (The first error is the one that matters. The rest can be removed by hand.)
-        let _ = directory::remove(pool, name, |_, _| ()).await;
+        let _ = directory::remove_image(pool, name, id, |_, _| ()).await;
     }
 
     done

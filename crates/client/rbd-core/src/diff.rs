@@ -143,8 +143,10 @@ impl<R: Host> Image<R> {
             let found = all(work.collect()).await;
             for (x, ranges) in window.iter().zip(found) {
                 let mut ranges = ranges?;
-                if let (true, Some((.., exists))) = (whole, ranges.last()) {
-                    ranges = vec![(0, header.layout.object_size(), *exists)];
+                if whole && !ranges.is_empty() {
+                    // An object that has only lost its end still has bytes.
+                    let exists = !matches!(ranges[..], [(0, _, false)]);
+                    ranges = vec![(0, header.layout.object_size(), exists)];
                 }
 
                 if ranges.is_empty() && parent && from == SnapId(0) {
@@ -248,6 +250,10 @@ impl<R: Host> Image<R> {
                 Err(e) => return Err(e),
             };
 
+            if map.count < header.layout.objects(header.size_at(snap)?) {
+                return Ok(None);
+            }
+
             let is_start = snap == from;
             diff.resize(diff.len().max(map.count as usize), None);
             for (i, d) in diff.iter_mut().enumerate() {
@@ -260,7 +266,10 @@ impl<R: Host> Image<R> {
                 }
 
                 match now {
-                    object_state::NONE if was != object_state::NONE => *d = Some(false),
+                    object_state::NONE if was != object_state::NONE => {
+                        // An interrupted copy-up has marked it in the older maps only. It shows the parent's bytes.
+                        *d = Some(self.is_shared(i as u64) && from != SnapId(0));
+                    }
                     object_state::NONE => {}
                     object_state::CLEAN if was != object_state::NONE => {}
                     _ => *d = Some(true),

@@ -27,15 +27,26 @@ impl<R: Host> Image<R> {
             return then(Ok((&held.pieces(), length)));
         }
 
+        let updates = self.updates();
         self.rados().ask_then(self.read_request(&x), move |answer| match read::bytes_of(answer, length) {
-            Err(Errno::ENOENT) if inside.image.0.parent.borrow().is_some() => {
+            Err(Errno::ENOENT) if !inside.image.is_plain_hole(updates) => {
                 inside.image.read_slowly(offset, length, then);
             }
             Err(Errno::ENOENT) => then(Ok((&held.pieces(), length))),
             Err(e) => then(Err(e)),
+            Ok(_) if !inside.image.is_unchanged(updates) => inside.image.read_slowly(offset, length, then),
             Ok(bytes) if held.is_empty() => then(Ok((&[Piece { at: 0, bytes }], length))),
             Ok(bytes) => then(Ok((&held.over(vec![Piece { at: 0, bytes }]), length))),
         });
+    }
+
+    /// True when a missing object means zeros, and nothing has happened since so many updates of the header.
+    fn is_plain_hole(&self, updates: u64) -> bool {
+        self.0.parent.borrow().is_none() && self.is_unchanged(updates) && self.has_data_pool()
+    }
+
+    fn is_unchanged(&self, updates: u64) -> bool {
+        self.updates() == updates && self.has_lease()
     }
 
     fn read_slowly(
@@ -70,9 +81,10 @@ impl<R: Host> Image<R> {
 
         match self.quick_write(offset, &bytes) {
             Some((request, inside)) => self.rados().ask_then(request, move |answer| {
-                let result = inside.image.note_fence(answer.checked().map(drop));
-                drop(inside);
-                then(result);
+                inside.image.clone().confirm_write(answer.checked().map(drop), |result| {
+                    drop(inside);
+                    then(result);
+                });
             }),
             None => {
                 let image = self.clone();
@@ -119,7 +131,7 @@ impl<R: Host> Image<R> {
 
     /// Goes in if the header is new and the gate open.
     fn enter_now(&self, writes: bool) -> Option<Inside<R>> {
-        if !self.is_current() || !self.0.io.enter_now() {
+        if !self.is_current() || (writes && self.is_paused()) || !self.0.io.enter_now() {
             return None;
         }
         let flight = writes.then(|| self.0.flights.start());

@@ -65,7 +65,7 @@ impl Rados for Liar {
     }
 
     fn map(&self) -> Arc<OsdMap> {
-        Arc::default()
+        Arc::new(OsdMap { pools: Arc::new([(PoolId(1), Arc::default())].into()), ..OsdMap::default() })
     }
 
     async fn await_map(&self, _: Option<Epoch>) {}
@@ -179,6 +179,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         if time == 1 {
             push(&|e| e.u32(0)); // the pool's options
             push(&|e| e.u32(0)); // the image's
+            push(&|e| e.put("abc")); // the id again
         }
 
         push(&|e| {

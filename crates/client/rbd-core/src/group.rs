@@ -7,7 +7,7 @@ use crate::directory::{ignore, listed, new_id};
 use crate::header::{Rbd, input};
 use crate::names;
 use crate::notify::{News, tell_all};
-use crate::quiesce::quiesced;
+use crate::quiesce::{Quiesce, quiesced};
 use crate::state::{Image, Open};
 use crate::sync::Alone;
 use bytes::Bytes;
@@ -281,6 +281,11 @@ pub async fn image_add<R: Rados>(
     of: &Pool<R>,
     image: &str,
 ) -> Result<(), Errno> {
+    // A member's record has no namespace.
+    if of.nspace != pool.nspace {
+        return Err(Errno::EINVAL);
+    }
+
     let member = Member { pool: of.id.0, id: image.to_owned(), state: attached::INCOMPLETE };
     set_member(pool, group, &member).await?;
     let joined = of.call_write(names::header(image), "rbd", "image_group_add", &spec(pool.id, group)).await;
@@ -397,7 +402,7 @@ pub async fn snap_together<R: Host>(images: &[Image<R>], name: &str) -> Result<(
     }
 
     let namespace = SnapNamespace::default();
-    quiesced(images, async || take_snaps(images, name, &namespace).await).await.map(drop)
+    quiesced(images, Quiesce::Required, async || take_snaps(images, name, &namespace).await).await.map(drop)
 }
 
 async fn take_snaps<R: Host>(
@@ -415,6 +420,16 @@ async fn take_snaps<R: Host>(
 
 /// Takes a snapshot of all images of a group at one moment.
 pub async fn snap_create<R: Host>(pool: &Pool<R>, group: &str, name: &str) -> Result<(), Errno> {
+    snap_create_with(pool, group, name, Quiesce::Required).await
+}
+
+/// The same, with a choice of what the images' other clients are asked.
+pub async fn snap_create_with<R: Host>(
+    pool: &Pool<R>,
+    group: &str,
+    name: &str,
+    quiesce: Quiesce,
+) -> Result<(), Errno> {
     let members = members(pool, group).await?;
     let mut snap = GroupSnap {
         id: new_id(&pool.rados),
@@ -425,14 +440,14 @@ pub async fn snap_create<R: Host>(pool: &Pool<R>, group: &str, name: &str) -> Re
     set_snap(pool, group, &snap).await?;
 
     let belongs = Belongs { pool: pool.id.0, group: group.to_owned(), snap: snap.id.clone() };
-    let ids = members.into_iter().filter(|m| m.state == attached::YES).map(|m| (m.pool, m.id));
+    let ids = members.into_iter().map(|m| (m.pool, m.id));
     let work = async |images: &[Image<R>]| -> Result<Vec<Part>, Errno> {
         let take = async || take_snaps(images, &belongs.snap_name(), &belongs.write()).await;
         if planted!(SilentGroupSnapshot) {
             let _alone = all_alone(images).await?;
             return take().await;
         }
-        quiesced(images, take).await
+        quiesced(images, quiesce, take).await
     };
 
     match with_images(pool, ids, work).await {
@@ -489,6 +504,15 @@ pub async fn snap_rollback<R: Host>(
     let ids = snap.parts.iter().map(|p| (p.pool, p.id.clone()));
     let work = async |images: &[Image<R>]| {
         let alone = all_alone(images).await?;
+
+        // No image changes unless all can. An interrupted removal has taken some parts, or their bytes.
+        for (image, part) in images.iter().zip(&snap.parts) {
+            image.check_not_migrating()?;
+            if image.header().snap(part.snap)?.info.namespace.kind != snap_ns::GROUP {
+                return Err(Errno::ENOENT);
+            }
+        }
+
         for (i, (image, part)) in images.iter().zip(&snap.parts).enumerate() {
             let at = i as u64;
             let all = images.len() as u64;
@@ -498,7 +522,7 @@ pub async fn snap_rollback<R: Host>(
 
         drop(alone);
         for image in images {
-            image.tell_update().await;
+            image.announce_to_writers().await?;
         }
         Ok(())
     };

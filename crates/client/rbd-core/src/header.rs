@@ -5,6 +5,8 @@ use crate::migration::spec::Spec;
 use crate::names;
 use bytes::Bytes;
 use denc::{Decode, Decoder, Encoder, Features};
+use rados_core::op::{self, Cmp};
+use rados_core::pool::key_set;
 use rados_core::{Answer, Op, Pool, Rados, lock};
 use std::collections::BTreeMap;
 use types::lock::LockInfo;
@@ -270,4 +272,39 @@ async fn load_snaps<R: Rados>(
     }
 
     Ok(snaps)
+}
+
+/// Changes a header according to the value of one key, if that is still the same then. Nothing happens
+/// without the key.
+pub(crate) async fn update_key<R: Rados>(
+    pool: &Pool<R>,
+    id: &str,
+    key: &str,
+    change: impl Fn(&Bytes) -> Result<Option<Op>, Errno>,
+) -> Result<(), Errno> {
+    loop {
+        let found = pool.operate(names::header(id), Op::read().omap_get_by_keys(&key_set([key]))).await?;
+        let Some((_, stored)) = op::pairs(&found.output(0))?.into_iter().next() else { return Ok(()) };
+        let Some(op) = change(&stored)? else { return Ok(()) };
+        let same = Op::write().cmp_omap(key.as_bytes(), Cmp::Eq, &stored);
+        match pool.operate(names::header(id), Op { ops: [same.ops, op.ops].concat(), ..op }).await {
+            Err(Errno::ECANCELED) => {}
+            done => return done.map(drop),
+        }
+    }
+}
+
+/// Changes a clone's record of its parent. The method `parent_attach` would set both the parent and the
+/// overlap, and cannot keep an overlap of 0.
+pub(crate) async fn update_parent<R: Rados>(
+    pool: &Pool<R>,
+    id: &str,
+    change: impl Fn(Parent) -> Option<Parent>,
+) -> Result<(), Errno> {
+    let rewrite = |stored: &Bytes| {
+        let Some(parent) = change(denc::from_bytes(stored).map_err(|_| Errno::EIO)?) else { return Ok(None) };
+        let pair = (Bytes::from_static(b"parent"), denc::to_bytes(&parent, Features::ALL));
+        Ok(Some(Op::write().omap_set(&[pair].into())))
+    };
+    update_key(pool, id, "parent", rewrite).await
 }

@@ -9,14 +9,14 @@
 
 use crate::dirty::Cache;
 use crate::header::Header;
-use crate::state::{Access, Image, Inner, Migrating, ObjectMap, Open, Ownership};
+use crate::state::{Access, Image, Inner, Lease, Migrating, ObjectMap, Open, Ownership};
 use crate::sync::{Alone, Boxed, Flights, Gate, Pass, Signal, all};
-use crate::{directory, ids, mirror, names};
-use rados_core::{Follower, Host, Note, Pool, WatchEvent, Watched};
+use crate::{ids, mirror, names};
+use rados_core::{Follower, Host, Note, Pool, Watched};
 use std::cell::{Cell, RefCell};
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::Duration;
-use types::rbd::{Parent, feature};
+use types::rbd::{Parent, feature, op_feature};
 use types::{Errno, PoolId, SnapId};
 
 /// Features that this code can write with.
@@ -32,8 +32,6 @@ const KNOWN: u64 = feature::LAYERING
     | feature::NON_PRIMARY;
 /// Features without which the bytes cannot even be read.
 const KNOWN_TO_READ: u64 = KNOWN | feature::JOURNALING;
-/// Between two attempts to watch an image again.
-const WATCH_AGAIN: Duration = Duration::from_secs(1);
 
 impl<R: Host> Image<R> {
     /// Opens an image by its name. ENOENT without it; ENOSYS for features that are not known here. The source
@@ -41,7 +39,16 @@ impl<R: Host> Image<R> {
     pub async fn open(pool: &Pool<R>, name: &str, how: &Open) -> Result<Image<R>, Errno> {
         let opened = async {
             let id = ids::id_of(pool, name).await?;
-            Image::open_as(pool, &id, name.to_owned(), how, false).await
+            let image = Image::open_as(pool, &id, name.to_owned(), how, false).await?;
+            if how.read_only {
+                return Ok(image);
+            }
+
+            // A removal takes the name away, and then looks for watchers. So one of the two sees the other.
+            match ids::id_of(pool, name).await {
+                Ok(named) if named == id => Ok(image),
+                other => image.close().await.and(other).and(Err(Errno::ENOENT)),
+            }
         };
         opened
             .await
@@ -69,22 +76,20 @@ impl<R: Host> Image<R> {
         for_migration: bool,
     ) -> Boxed<'a, Result<Image<R>, Errno>> {
         Box::pin(async move {
-            let header = Header::load(pool, id, how.read_only).await?;
-            let snap = match (&how.snap, how.snap_id) {
-                (Some(name), _) => header.user_snap(name)?.info.id,
-                (None, Some(id)) => header.snap(id)?.info.id,
-                (None, None) => SnapId::HEAD,
-            };
-
-            let read_only = how.read_only || snap != SnapId::HEAD;
-            check_features(&header, if read_only { KNOWN_TO_READ } else { KNOWN })?;
+            // The watch comes first, so that no change of the header goes unheard.
+            let began = pool.rados.now();
+            let watched = first_watch(pool, id, how).await?;
+            let loaded = load_to_open(pool, id, how).await;
+            if let (Err(_), Some(watched)) = (&loaded, &watched) {
+                pool.unwatch(names::header(id), watched.id).await?;
+            }
+            let (header, snap) = loaded?;
 
             let image = Image::new(pool, id, name, Rc::new(header.clone()), snap, how);
             image.0.migration.is_managed.set(for_migration);
-            if !read_only {
-                image.watch().await?;
-                // Changes between the reading and the watching were not notified to us.
-                image.0.stale.set(true);
+            if let Some(watched) = watched {
+                image.0.lease.start.set(Some(began));
+                image.listen(watched);
             }
 
             let who: Rc<dyn Follower> = image.0.clone();
@@ -131,9 +136,11 @@ impl<R: Host> Image<R> {
             has_cache: how.cache && !read_only,
             cache: Cache::default(),
             watch: RefCell::default(),
-            lease_start: Cell::new(pool.rados.now()),
-            renewing: Gate::default(),
-            is_fenced: Cell::new(false),
+            lease: Lease::default(),
+            pauses: RefCell::default(),
+            is_unannounced: Cell::new(false),
+            announcing: Gate::default(),
+            generation: Cell::new(0),
             owner: Ownership::default(),
             map: ObjectMap::default(),
             changed: Signal::default(),
@@ -181,11 +188,13 @@ impl<R: Host> Image<R> {
     pub async fn close(&self) -> Result<(), Errno> {
         // Cached writes may still need a new watch for their lease.
         self.0.flights.land().await;
+        let _no_work = self.0.owner.working.enter_alone().await;
         if self.0.closed.replace(true) {
             return Ok(());
         }
 
         self.0.changed.tell();
+        drop(self.0.owner.acquiring.enter_alone().await);
         self.release().await;
         let flushed = self.0.cache.flushed();
         self.rados().note(Note::Event, || format!("image {} is closed", self.title()));
@@ -328,6 +337,11 @@ impl<R: Host> Image<R> {
         self.0.stale.set(true);
         self.0.updates.set(self.updates() + 1);
         self.0.changed.tell();
+
+        // Ancestors have no watch. When one gets another parent, its descendants are told.
+        for ancestor in std::iter::successors(self.parent(), Image::parent) {
+            ancestor.0.stale.set(true);
+        }
     }
 
     /// Reads it in any case.
@@ -375,7 +389,9 @@ impl<R: Host> Image<R> {
         if !self.0.read_only {
             data.snapc = header.snapc();
         }
-        *self.0.header.borrow_mut() = header;
+        if self.0.header.replace(header.clone()).parent != header.parent {
+            self.0.generation.set(self.0.generation.get() + 1);
+        }
         *self.0.parent.borrow_mut() = parent;
     }
 
@@ -405,10 +421,21 @@ impl<R: Host> Image<R> {
         }
     }
 
+    /// Learns all that others have done to the image. A lock that they broke without a fence is no error.
+    pub(crate) async fn catch_up(&self) -> Result<(), Errno> {
+        while let Err(e) = self.renew_lease().await {
+            if e != Errno::EBUSY {
+                return Err(e);
+            }
+            self.refresh().await?;
+        }
+        self.refresh().await
+    }
+
     /// Waits until a read can go: the newest header is there.
     pub(crate) async fn reading(&self) -> Result<Pass<'_>, Errno> {
         loop {
-            self.refresh().await?;
+            self.catch_up().await?;
             let pass = self.0.io.enter().await;
             if self.is_current() {
                 return Ok(pass);
@@ -423,25 +450,34 @@ impl<R: Host> Image<R> {
         }
 
         loop {
-            // A lock that was broken without a fence is asked for again below.
-            directory::ignore(Errno::EBUSY, self.renew_lease().await)?;
+            self.0.changed.until(|| (!self.is_paused()).then_some(())).await;
             let pass = self.reading().await?;
-            check_features(&self.0.header.borrow(), KNOWN)?;
-            if !self.is_open_side(true) {
-                return Err(Errno::EROFS);
+            if self.is_paused() {
+                continue;
             }
+
+            self.check_may_write()?;
             if !self.lacks_lock() {
                 return Ok(pass);
             }
+            if self.0.owner.is_manual.get() {
+                return Err(Errno::EROFS);
+            }
+
             drop(pass);
             self.own().await?;
         }
     }
 
+    /// Fails if the header forbids this client's writes, whoever has the lock.
+    pub(crate) fn check_may_write(&self) -> Result<(), Errno> {
+        check_features(&self.0.header.borrow(), KNOWN)?;
+        if self.is_open_side(true) { Ok(()) } else { Err(Errno::EROFS) }
+    }
+
     /// True when a write needs neither the lock nor another answer before it.
     pub(crate) fn may_write_now(&self) -> bool {
-        let is_writable = !self.is_read_only() && check_features(&self.0.header.borrow(), KNOWN).is_ok();
-        is_writable && self.is_open_side(true) && !self.lacks_lock() && self.has_lease()
+        !self.is_read_only() && self.check_may_write().is_ok() && !self.lacks_lock() && self.has_lease()
     }
 
     /// Gets the lock. EROFS when somebody has it by hand: that may last for ever.
@@ -452,6 +488,10 @@ impl<R: Host> Image<R> {
     /// EROFS for an image that was opened to be read, and for a mirrored one that is not primary.
     pub(crate) fn check_writable(&self) -> Result<(), Errno> {
         if self.0.read_only || !self.is_open_side(false) {
+            return Err(Errno::EROFS);
+        }
+        // A newer client has left something that this one's operations could break.
+        if self.header().op_features & !op_feature::ALL != 0 {
             return Err(Errno::EROFS);
         }
         self.check_not_fenced()?;
@@ -466,7 +506,7 @@ impl<R: Host> Image<R> {
     /// The same for its description only. That may be changed even while a snapshot is read.
     pub(crate) async fn alone_with_header(&self) -> Result<Alone<'_>, Errno> {
         loop {
-            self.refresh().await?;
+            self.catch_up().await?;
             self.check_writable()?;
             let alone = self.0.io.enter_alone().await;
             if !self.is_current() {
@@ -488,48 +528,35 @@ impl<R: Host> Image<R> {
         self.0.flights.land().await;
         self.0.cache.flushed()
     }
+}
 
-    // ---- the watch ----------------------------------------------------------------------------------------
-
-    async fn watch(&self) -> Result<(), Errno> {
-        let watched = self.0.pool.watch(self.header_name(), Duration::ZERO).await?;
-        *self.0.watch.borrow_mut() = Some(watched.clone());
-        self.rados().spawn(listen(self.rados().clone(), Rc::downgrade(&self.0), watched));
-        Ok(())
+/// A snapshot's reader goes without a watch if it has no right to one.
+async fn first_watch<R: Host>(pool: &Pool<R>, id: &str, how: &Open) -> Result<Option<Watched>, Errno> {
+    if how.read_only {
+        return Ok(None);
     }
 
-    /// After a lost watch, changes may have been missed.
-    async fn watch_again(&self) {
-        while !self.0.closed.get() {
-            match self.note_fence(self.watch().await) {
-                Ok(()) => {
-                    self.header_updated();
-                    return self.renew_cookie().await;
-                }
-                // The image is gone, or this client is blocklisted.
-                Err(Errno::ENOENT | Errno::ESHUTDOWN) => {
-                    self.lost();
-                    return self.header_updated();
-                }
-                Err(_) => self.rados().sleep(WATCH_AGAIN).await,
-            }
-        }
+    match pool.watch(names::header(id), Duration::ZERO).await {
+        Err(Errno::EPERM) if how.snap.is_some() || how.snap_id.is_some() => Ok(None),
+        watched => watched.map(Some),
     }
+}
+
+/// The header, and the snapshot that is to be read.
+async fn load_to_open<R: Host>(pool: &Pool<R>, id: &str, how: &Open) -> Result<(Header, SnapId), Errno> {
+    let header = Header::load(pool, id, how.read_only).await?;
+    let snap = match (&how.snap, how.snap_id) {
+        (Some(name), _) => header.user_snap(name)?.info.id,
+        (None, Some(id)) => header.snap(id)?.info.id,
+        (None, None) => SnapId::HEAD,
+    };
+
+    let read_only = how.read_only || snap != SnapId::HEAD;
+    check_features(&header, if read_only { KNOWN_TO_READ } else { KNOWN })?;
+    Ok((header, snap))
 }
 
 /// ENOSYS for a feature beyond `known`. Stock's clients may enable one, such as a journal, at any time.
 fn check_features(header: &Header, known: u64) -> Result<(), Errno> {
     if header.incompatible & !known == 0 { Ok(()) } else { Err(Errno::ENOSYS) }
-}
-
-/// Hears what others say, for as long as the image is open.
-async fn listen<R: Host>(rados: R, image: Weak<Inner<R>>, watched: Watched) {
-    while let Some(event) = watched.next().await {
-        // The watch of an image that was dropped without `close` would hold up every snapshot.
-        let Some(image) = image.upgrade().map(Image) else { return rados.forget(watched.id) };
-        match event {
-            WatchEvent::Notified { notify, payload, .. } => image.heard(notify, &payload),
-            WatchEvent::Lost(_) => return image.watch_again().await,
-        }
-    }
 }

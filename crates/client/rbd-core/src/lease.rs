@@ -1,12 +1,14 @@
-//! A client changes an image only while it knows that the others still count on it.
+//! A client uses an image only while it knows that the others still count on it.
 //!
-//! Once a client's watch has expired, others take snapshots without telling it, and break its lock. A client
-//! that was frozen or cut off learns of that only by its next ping. So a change is sent only within [`LEASE`]
-//! of a request that found the watch alive, and the lock ours.
+//! Once a client's watch has expired, others take snapshots without telling it, break its lock, and migrate
+//! or remove the image. A client that was frozen or cut off learns of that only by its next ping. So it sends
+//! a change, and believes a read, only for a while after a request that found the watch alive and the lock
+//! ours.
 //!
 //! Invariant: a client that was fenced never changes the image again, also after its entry in the blocklist
 //! has ended. Its successor has written since.
 
+use crate::directory;
 use crate::state::Image;
 use messages::ops::{Watch, watch_op};
 use messages::{OpCode, OsdOp};
@@ -14,24 +16,25 @@ use rados_core::{Host, Note, Op};
 use std::time::Duration;
 use types::{Errno, Utime};
 
-/// Well below the 30 s for which an OSD keeps a silent watch (`osd_client_watch_timeout`).
-const LEASE: Duration = Duration::from_secs(20);
+/// The lease of a new watch, whose timeout only the OSD knows (`osd_client_watch_timeout`).
+pub(crate) const FIRST_TERM: Duration = Duration::from_secs(2);
 /// Until a watch that is being taken up again is checked again.
 const RETRY: Duration = Duration::from_millis(200);
 
 impl<R: Host> Image<R> {
-    /// True when a change may be sent at once.
+    /// True when a change may be sent at once. A handle without a watch needs no lease.
     pub(crate) fn has_lease(&self) -> bool {
+        let lease = &self.0.lease;
+        let Some(start) = lease.start.get() else { return true };
+
         // A clock that has gone back says nothing about the time that has passed.
-        let start = self.0.lease_start.get();
-        !self.0.is_fenced.get() && (start..start + LEASE).contains(&self.rados().now())
+        !lease.is_fenced.get() && (start..start + lease.term.get()).contains(&self.rados().now())
     }
 
     /// Waits until a change may be sent. ESHUTDOWN for a client that was fenced, and EBUSY if its lock was
     /// broken without a fence.
     pub(crate) async fn renew_lease(&self) -> Result<(), Errno> {
-        // A handle for reading has no watch.
-        if self.has_lease() || self.0.read_only {
+        if self.has_lease() {
             return Ok(());
         }
         Box::pin(self.renew_expired_lease()).await
@@ -39,18 +42,14 @@ impl<R: Host> Image<R> {
 
     async fn renew_expired_lease(&self) -> Result<(), Errno> {
         let began = self.rados().now();
-        let _one = self.0.renewing.enter_alone().await;
+        let _one = self.0.lease.renewing.enter_alone().await;
         while !self.has_lease() {
             self.check_not_fenced()?;
-            let start = self.rados().now();
             let cookie = self.0.owner.cookie();
+            let start = self.rados().now();
 
             match self.note_fence(self.0.pool.operate(self.header_name(), self.lease_op()).await) {
-                Ok(_) => {
-                    // A new watch has missed changes. Requests that are inside the gate need them, too.
-                    self.refresh().await?;
-                    self.0.lease_start.set(start);
-                }
+                Ok(_) => self.begin_lease(start).await?,
                 Err(Errno::EBUSY) if cookie == self.0.owner.cookie() => {
                     self.lock_was_broken();
                     return self.check_not_fenced().and(Err(Errno::EBUSY));
@@ -63,6 +62,60 @@ impl<R: Host> Image<R> {
             }
         }
         Ok(())
+    }
+
+    /// A request that left at `start` has found the watch alive.
+    async fn begin_lease(&self, start: Utime) -> Result<(), Errno> {
+        let lease = &self.0.lease;
+        if lease.term.get() == FIRST_TERM {
+            let me = self.client_id();
+            let watchers = self.0.pool.watchers(self.header_name()).await?;
+            if let Some(own) = watchers.iter().find(|w| w.name.num as u64 == me.gid && w.cookie == me.handle)
+            {
+                lease.term.set(Duration::from_secs(own.timeout_secs.into()) * 2 / 3);
+            }
+        }
+
+        // A client may die between a change and its notify. Requests inside the gate need the header, too.
+        let has_missed = lease.has_missed.get();
+        if self.is_owner() {
+            self.refresh().await?
+        } else {
+            self.reload().await?
+        }
+
+        // The header does not show that an image is losing its data.
+        if has_missed {
+            match directory::is_being_removed(&self.0.pool, &self.0.id).await {
+                Ok(true) => return self.note_fence(Err(Errno::ESHUTDOWN)),
+                Ok(false) | Err(Errno::EPERM) => lease.has_missed.set(false),
+                Err(e) => return Err(e),
+            }
+        }
+
+        lease.start.set(Some(start));
+        Ok(())
+    }
+
+    /// Changes the header or an object map, under the lease.
+    pub(crate) async fn change_metadata(&self, oid: String, op: Op) -> Result<(), Errno> {
+        self.renew_lease().await?;
+        self.note_fence(self.0.pool.operate(oid, op).await.map(drop))
+    }
+
+    /// Nothing fences a writer without the lock. Its write may have waited in a socket until the image was
+    /// migrated, and so counts only with a lease.
+    pub(crate) fn confirm_write(
+        &self,
+        result: Result<(), Errno>,
+        then: impl FnOnce(Result<(), Errno>) + 'static,
+    ) {
+        if result.is_err() || self.is_owner() || self.has_lease() {
+            return then(self.note_fence(result));
+        }
+
+        let image = self.clone();
+        self.rados().spawn(async move { then(image.renew_lease().await) });
     }
 
     /// ETIMEDOUT is also how an OSD says that a watch is not connected, so only the time shows a timeout.
@@ -79,7 +132,7 @@ impl<R: Host> Image<R> {
     }
 
     pub(crate) fn check_not_fenced(&self) -> Result<(), Errno> {
-        if self.0.is_fenced.get() { Err(Errno::ESHUTDOWN) } else { Ok(()) }
+        if self.0.lease.is_fenced.get() { Err(Errno::ESHUTDOWN) } else { Ok(()) }
     }
 
     /// Remembers if a request has failed because this client is blocklisted.
@@ -100,9 +153,8 @@ impl<R: Host> Image<R> {
     }
 
     fn fence(&self) {
-        if !planted!(FenceIsForgotten) && !self.0.is_fenced.replace(true) {
-            let text =
-                || format!("image {}: this client is fenced, and must open it anew to write", self.title());
+        if !planted!(FenceIsForgotten) && !self.0.lease.is_fenced.replace(true) {
+            let text = || format!("image {}: this client is fenced, and must open it anew", self.title());
             self.rados().note(Note::Error, text);
         }
     }

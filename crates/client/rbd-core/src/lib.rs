@@ -67,6 +67,7 @@ mod state;
 pub mod stats;
 pub mod stream;
 pub mod sync;
+mod watch;
 mod work;
 mod write;
 
@@ -76,6 +77,7 @@ pub use header::{Header, Snap};
 pub use instantiate::instantiate;
 pub use lock::{blocklist_name, shut_out};
 pub use mirror::Mirror;
+pub use quiesce::Quiesce;
 pub use read::Piece;
 pub use settings::Settings;
 pub use state::{Image, Open};

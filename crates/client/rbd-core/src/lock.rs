@@ -5,16 +5,15 @@
 //! cannot write any more, wherever it is.
 
 use crate::header::LOCK;
-use crate::notify::{ClientId, NOTIFY, News, RequestId, Work, read_response, response, tell_all};
-use crate::state::{Image, Request};
+use crate::notify::{ClientId, NOTIFY, News, read_response, tell_all};
+use crate::state::Image;
 use crate::sync::{Boxed, within};
-use bytes::Bytes;
 use rados_core::lock::Lock;
-use rados_core::{AskId, Host, Note, Op, Rados, monitors};
-use std::cell::Cell;
+use rados_core::{Host, Note, Op, Rados, fence};
 use std::time::Duration;
 use types::lock::{LockerId, LockerInfo, kind};
-use types::{EntityAddr, Errno};
+use types::rbd::feature;
+use types::{EntityAddr, Errno, Utime};
 
 /// The tag of locks that clients hand over by themselves.
 const TAG: &str = "internal";
@@ -23,8 +22,6 @@ const COOKIE: &str = "auto ";
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Until an owner that lives but does not answer is asked again.
 const RETRY: Duration = Duration::from_secs(1);
-/// Requests of others whose results are remembered.
-const DONE_MAX: usize = 64;
 
 fn lock(cookie: &str, tag: &str) -> Lock {
     Lock { name: LOCK.into(), cookie: cookie.into(), tag: tag.into(), ..Lock::default() }
@@ -32,25 +29,12 @@ fn lock(cookie: &str, tag: &str) -> Lock {
 
 /// How the monitors want an address.
 pub fn blocklist_name(addr: &EntityAddr) -> String {
-    addr.sock.map_or_else(String::new, |s| format!("{s}/{}", addr.nonce))
+    fence::entry_name(addr)
 }
 
 /// Blocklists a client, by its [`blocklist_name`]. With 0 seconds the cluster sets the time.
 pub async fn shut_out(rados: &impl Rados, addr: &str, seconds: u64) -> Result<(), Errno> {
-    let expire = if seconds == 0 { String::new() } else { format!(r#","expire":{seconds}.0"#) };
-
-    // (Releases before 16 know the older command only.)
-    for (prefix, op) in [("osd blocklist", "blocklistop"), ("osd blacklist", "blacklistop")] {
-        let command = format!(r#"{{"prefix":"{prefix}","{op}":"add","addr":"{addr}"{expire}}}"#);
-        match monitors::command(rados, &command, Bytes::new()).await.code {
-            0.. => break,
-            e if e == Errno::EINVAL.negated() && prefix == "osd blocklist" => {}
-            e => return Err(Errno::new(-e)),
-        }
-    }
-
-    rados.await_map(None).await;
-    Ok(())
+    fence::blocklist(rados, addr, (seconds > 0).then(|| Duration::from_secs(seconds))).await
 }
 
 impl<R: Host> Image<R> {
@@ -72,12 +56,7 @@ impl<R: Host> Image<R> {
         });
     }
 
-    /// Says that the header changed, and waits until the others know.
-    pub(crate) async fn tell_update(&self) {
-        tell_all(&self.0.pool, self.header_name(), News::HeaderUpdated).await;
-    }
-
-    /// The same by what the OSD says: the lock may have been taken away. ESHUTDOWN when this client is
+    /// As [`Image::is_owner`], by what the OSD says: the lock may have been taken away. ESHUTDOWN when this client is
     /// blocklisted.
     pub async fn check_owner(&self) -> Result<bool, Errno> {
         let op = Op::read().assert_locked(&lock(&self.0.owner.cookie(), TAG), kind::EXCLUSIVE);
@@ -90,6 +69,7 @@ impl<R: Host> Image<R> {
 
     /// A change of the header that fails when we do not own the image any more.
     pub(crate) fn guarded(&self) -> Op {
+        self.0.is_unannounced.set(true);
         self.if_owner(Op::write())
     }
 
@@ -132,8 +112,20 @@ impl<R: Host> Image<R> {
                 return Ok(());
             }
 
+            // The owner may turn the feature off while we wait.
+            let was_enabled = self.header().has(feature::EXCLUSIVE_LOCK);
+            let is_disabled = || was_enabled && !self.header().has(feature::EXCLUSIVE_LOCK);
+
             loop {
-                self.check_not_fenced()?;
+                // Others would fence an owner without a watch.
+                if self.0.closed.get() {
+                    return Err(Errno::ESHUTDOWN);
+                }
+                self.catch_up().await?;
+                if is_disabled() {
+                    return Ok(());
+                }
+
                 let cookie = format!("{COOKIE}{}", self.client_id().handle);
                 match self.0.pool.lock_exclusive(self.header_name(), &lock(&cookie, TAG)).await {
                     Ok(()) | Err(Errno::EEXIST) => {
@@ -146,8 +138,20 @@ impl<R: Host> Image<R> {
             }
 
             // Whoever had the lock may have changed anything.
-            self.reload().await?;
-            self.open_map().await?;
+            let prepared = async {
+                self.reload().await?;
+                self.open_map().await
+            };
+            let prepared = self.note_fence(prepared.await);
+            if prepared.is_err() || is_disabled() {
+                self.unlock().await;
+                return prepared;
+            }
+
+            // If the watch was lost meanwhile, so may the lock be. The next lease tells.
+            if owner.cookie() != format!("{COOKIE}{}", self.client_id().handle) {
+                self.0.lease.start.update(|start| start.and(Some(Utime::default())));
+            }
             owner.held.set(true);
             self.rados().note(Note::Event, || format!("image {}: the lock is ours", self.title()));
             self.tell(News::Acquired(self.client_id()));
@@ -155,10 +159,11 @@ impl<R: Host> Image<R> {
         })
     }
 
-    /// Gets the lock, and keeps it: others that ask are refused.
+    /// Gets the lock, and keeps it: others that ask are refused. After a release, writes fail with EROFS.
     pub async fn acquire_for_good(&self) -> Result<(), Errno> {
         self.acquire().await?;
         self.0.owner.keep.set(true);
+        self.0.owner.is_manual.set(true);
         Ok(())
     }
 
@@ -216,11 +221,27 @@ impl<R: Host> Image<R> {
     /// either, and must not be blocklisted.
     async fn break_dead(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
         let info = self.0.pool.lock_info(self.header_name(), LOCK).await?;
-        if info.lockers.contains_key(id) { self.break_hold(id, facts).await } else { Ok(()) }
+        if !info.lockers.contains_key(id) {
+            return Ok(());
+        }
+
+        // Another handle of this client has lost its watch, or was dropped. Its lease has ended.
+        if self.is_own(id) { self.take_away(id).await } else { self.break_hold(id, facts).await }
     }
 
-    /// Blocklists a holder, and takes its lock away.
+    fn is_own(&self, id: &LockerId) -> bool {
+        id.entity.num as u64 == self.rados().global_id()
+    }
+
+    /// Blocklists a holder, and takes its lock away. EINVAL if that would fence this client.
     pub async fn break_hold(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
+        if self.settings().blocklist_on_break && self.is_own(id) {
+            return Err(Errno::EINVAL);
+        }
+        self.fence_and_break(id, facts).await
+    }
+
+    pub(crate) async fn fence_and_break(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
         let addr = blocklist_name(&facts.addr);
         let settings = self.settings();
         self.rados().note(Note::Event, || {
@@ -231,6 +252,10 @@ impl<R: Host> Image<R> {
             shut_out(self.rados(), &addr, settings.blocklist_seconds).await?;
         }
 
+        self.take_away(id).await
+    }
+
+    async fn take_away(&self, id: &LockerId) -> Result<(), Errno> {
         match self.0.pool.break_lock(self.header_name(), LOCK, id).await {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),
@@ -250,30 +275,42 @@ impl<R: Host> Image<R> {
     pub(crate) fn drop_lock(&self) -> Boxed<'_, ()> {
         Box::pin(async move {
             let owner = &self.0.owner;
-            if !owner.held.replace(false) {
+            if !owner.held.get() {
                 return;
             }
+            let _one = owner.acquiring.enter_alone().await;
 
+            // Librbd reads the header with its new lock only if it has heard of a change.
+            if self.0.is_unannounced.get() || !self.0.announcing.is_empty() {
+                self.tell_update().await;
+            }
+
+            owner.held.set(false);
             owner.keep.set(false);
             self.rados().note(Note::Event, || format!("image {}: the lock goes", self.title()));
-            self.close_map().await;
-            let cookie = owner.cookie.take();
-
-            // Without it, the others find out by themselves that we are gone.
-            if self.0.pool.unlock(self.header_name(), LOCK, &cookie).await.is_ok() {
-                self.tell(News::Released(self.client_id()));
-            }
+            self.unlock().await;
         })
+    }
+
+    async fn unlock(&self) {
+        self.close_map().await;
+        let cookie = self.0.owner.cookie.take();
+
+        // Without it, the others find out by themselves that we are gone.
+        if self.0.pool.unlock(self.header_name(), LOCK, &cookie).await.is_ok() {
+            self.tell(News::Released(self.client_id()));
+        }
     }
 
     /// The lock's cookie follows our watch, or others would take us for dead.
     pub(crate) async fn renew_cookie(&self) {
         let owner = &self.0.owner;
-        if !owner.held.get() {
+        let _one = owner.acquiring.enter_alone().await;
+        let new = format!("{COOKIE}{}", self.client_id().handle);
+        if !owner.held.get() || owner.cookie() == new {
             return;
         }
 
-        let new = format!("{COOKIE}{}", self.client_id().handle);
         let input = crate::header::input(|e| {
             e.versioned(1, 1, |e| {
                 e.put(LOCK);
@@ -297,110 +334,7 @@ impl<R: Host> Image<R> {
             self.rados().note(Note::Error, || format!("image {}: the lock is lost", self.title()));
         }
         self.forget_map();
+        self.0.generation.set(self.0.generation.get() + 1);
         self.0.stale.set(true);
-    }
-
-    // ---- what others say ----------------------------------------------------------------------------------
-
-    /// Handles notifies, and replies.
-    pub(crate) fn heard(&self, notify: u64, payload: &Bytes) {
-        let me = self.client_id();
-        let owner = &self.0.owner;
-        let reply = match News::read(payload) {
-            Ok(News::HeaderUpdated) => {
-                self.header_updated();
-                response(Ok(()))
-            }
-            Ok(News::Released(who)) if who != me => {
-                owner.releases.set(owner.releases.get() + 1);
-                Bytes::new()
-            }
-            Ok(News::Requested(who, _)) if who != me && owner.held.get() => {
-                if owner.keep.get() {
-                    response(Err(Errno::EROFS))
-                } else {
-                    let image = self.clone();
-                    self.rados().spawn(async move { image.release().await });
-                    response(Ok(()))
-                }
-            }
-            Ok(News::Progress(id, done, all)) => {
-                self.heard_of(id, |r| Request { progress: (done, all), ..r })
-            }
-            Ok(News::Complete(id, result)) => self.heard_of(id, |r| Request { result: Some(result), ..r }),
-            Ok(News::Quiesce(id)) if id.client != me => response(Ok(())),
-            Ok(News::Work(id, work)) if owner.held.get() => {
-                match id.filter(|id| id.client != ClientId::default()) {
-                    Some(id) if id.client == me => Bytes::new(),
-                    Some(id) => self.take_work(id, work),
-                    None => {
-                        // An older client: the reply is the result.
-                        let image = self.clone();
-                        return self.rados().spawn(async move {
-                            let result = image.work(work, |_, _| ()).await;
-                            image.reply(me.handle, notify, response(result)).await;
-                        });
-                    }
-                }
-            }
-            _ => Bytes::new(),
-        };
-
-        self.0.changed.tell();
-        let image = self.clone();
-        self.rados().spawn(async move { image.reply(me.handle, notify, reply).await });
-    }
-
-    /// Notes a notify about a request, if it is ours.
-    fn heard_of(&self, id: RequestId, change: impl FnOnce(Request) -> Request) -> Bytes {
-        let request = &self.0.owner.request;
-        if let Some(ours) = request.get().filter(|r| r.id == id) {
-            request.set(Some(change(ours)));
-        }
-        Bytes::new()
-    }
-
-    async fn reply(&self, watch: u64, notify: u64, reply: Bytes) {
-        // (Without it, the requester waits for its timeout. There is nobody else to tell.)
-        let _ = self.0.pool.notify_ack(self.header_name(), notify, AskId(watch), &reply).await;
-    }
-
-    /// Begins a request, unless it was begun before: whoever asks may ask again.
-    fn take_work(&self, id: RequestId, work: Work) -> Bytes {
-        let mut all = self.0.owner.work.borrow_mut();
-        match all.get(&id) {
-            Some(None) => return response(Ok(())),
-            Some(Some(0)) => {
-                // (It has missed the first notify.)
-                self.tell(News::Complete(id, 0));
-                return response(Ok(()));
-            }
-            Some(Some(e)) => return response(Err(Errno::new(-e))),
-            None => {}
-        }
-
-        while all.len() >= DONE_MAX {
-            let oldest = all.iter().find(|(_, r)| r.is_some()).map(|(id, _)| *id);
-            match oldest {
-                Some(id) => drop(all.remove(&id)),
-                None => return response(Err(Errno::EAGAIN)),
-            }
-        }
-
-        all.insert(id, None);
-        let image = self.clone();
-        self.rados().spawn(async move {
-            let reported = Cell::new(0);
-            let progress = |done: u64, all: u64| {
-                let percent = done.saturating_mul(100).checked_div(all).unwrap_or(0);
-                if reported.replace(percent) != percent {
-                    image.tell(News::Progress(id, done, all));
-                }
-            };
-            let result = image.work(work, progress).await.map_or_else(Errno::negated, |()| 0);
-            image.0.owner.work.borrow_mut().insert(id, Some(result));
-            image.tell(News::Complete(id, result));
-        });
-        response(Ok(()))
     }
 }

@@ -18,21 +18,30 @@ impl<R: Host> Image<R> {
     /// somebody else has it.
     pub async fn lock_by_hand(&self, cookie: &str, tag: Option<&str>) -> Result<(), Errno> {
         let lock = Lock { name: LOCK.into(), cookie: cookie.into(), ..Lock::default() };
-        match tag {
+        let locked = match tag {
             Some(tag) => self.0.pool.lock_shared(self.header_name(), &Lock { tag: tag.into(), ..lock }).await,
             None => self.0.pool.lock_exclusive(self.header_name(), &lock).await,
-        }
+        };
+        self.tell_if_done(locked).await
     }
 
     /// Lets go of the lock that was taken under that name. ENOENT when it was not.
     pub async fn unlock_by_hand(&self, cookie: &str) -> Result<(), Errno> {
-        self.0.pool.unlock(self.header_name(), LOCK, cookie).await
+        self.tell_if_done(self.0.pool.unlock(self.header_name(), LOCK, cookie).await).await
     }
 
     /// Takes the lock away from a holder, and blocklists it. ENOENT when it has none.
     pub async fn break_lock(&self, entity: EntityName, cookie: &str) -> Result<(), Errno> {
         let id = LockerId { entity, cookie: cookie.to_owned().into() };
         let info = self.lockers().await?;
-        self.break_hold(&id, info.lockers.get(&id).ok_or(Errno::ENOENT)?).await
+        let facts = info.lockers.get(&id).ok_or(Errno::ENOENT)?;
+        self.tell_if_done(self.fence_and_break(&id, facts).await).await
+    }
+
+    /// Librbd lists the lockers that it has read with the header.
+    async fn tell_if_done(&self, change: Result<(), Errno>) -> Result<(), Errno> {
+        change?;
+        self.tell_update().await;
+        Ok(())
     }
 }

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
+use rados_core::pool::Replies;
 use rados_core::{Pool, Rados};
 use std::time::Duration;
 use types::Errno;
@@ -13,6 +14,10 @@ const VERSION: u8 = 7;
 
 /// A notify is answered within that time, or not at all.
 pub(crate) const NOTIFY: Duration = Duration::from_secs(5);
+/// By default, so many notifies outlast the watch of a client that does not answer.
+const ATTEMPTS: usize = 10;
+/// The result of work whose client has lost the lock. The next owner has to go on.
+pub(crate) const ERESTART: i32 = 85;
 
 /// A client that has the image open: its global id, and the cookie of its watch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -336,6 +341,24 @@ impl News {
 /// Tells everyone who has an image open. (Those who do not hear it look for themselves.)
 pub(crate) async fn tell_all<R: Rados>(pool: &Pool<R>, header: String, notification: News) {
     let _ = pool.notify(header, notification.write(), NOTIFY).await;
+}
+
+/// Repeats a notify until each watcher has answered or is gone.
+pub(crate) async fn tell_until_heard<R: Rados>(
+    pool: &Pool<R>,
+    header: String,
+    news: &News,
+) -> Result<Replies, Errno> {
+    for _ in 0..ATTEMPTS {
+        let (result, replies) = pool.notify(header.clone(), news.write(), NOTIFY).await;
+        if result != Err(Errno::ETIMEDOUT) {
+            return result.map(|()| replies);
+        }
+        if planted!(ImpatientSnapshot) {
+            return Ok(replies);
+        }
+    }
+    Err(Errno::ETIMEDOUT)
 }
 
 /// The reply that says how a request went.

@@ -16,6 +16,8 @@ use types::rbd::object_state::{CLEAN, EXISTS, NONE, PENDING};
 use types::rbd::{feature, flag};
 use types::{Errno, SnapId};
 
+pub(crate) const INVALID: u64 = flag::OBJECT_MAP_INVALID | flag::FAST_DIFF_INVALID;
+
 /// A range that nobody else changes.
 struct Busy<'a>(&'a ObjectMap, Range<u64>);
 
@@ -95,19 +97,29 @@ impl<R: Host> Image<R> {
 
     /// Marks the image: its map may say less than there is.
     async fn distrust_map(&self) -> Result<(), Errno> {
-        let bits = flag::OBJECT_MAP_INVALID
-            | if self.header().has(feature::FAST_DIFF) { flag::FAST_DIFF_INVALID } else { 0 };
-        let op = Op::write().rbd("set_flags", |e| {
-            e.u64(bits);
-            e.u64(bits);
-            e.put(&SnapId::HEAD);
-        });
-        self.0.pool.operate(self.header_name(), op).await?;
+        self.flag_map(SnapId::HEAD, false).await
+    }
 
-        let mut header = (*self.header()).clone();
-        header.flags |= bits;
-        *self.0.header.borrow_mut() = std::rc::Rc::new(header);
-        Ok(())
+    /// Says whether the map of the image, or of a snapshot, can be trusted.
+    pub(crate) async fn flag_map(&self, at: SnapId, is_valid: bool) -> Result<(), Errno> {
+        let bits = match (is_valid, self.header().has(feature::FAST_DIFF)) {
+            (true, _) => 0,
+            (false, true) => INVALID,
+            (false, false) => flag::OBJECT_MAP_INVALID,
+        };
+        let op = self.guarded().rbd("set_flags", |e| {
+            e.u64(bits);
+            e.u64(INVALID);
+            e.put(&at);
+        });
+
+        self.change_metadata(self.header_name(), op).await?;
+        self.reload().await
+    }
+
+    pub(crate) async fn save_map(&self, at: SnapId, bits: &BitVector) -> Result<(), Errno> {
+        let op = Op::write().call("rbd", "object_map_save", &bits.encode(true));
+        self.change_metadata(names::object_map(&self.0.id, at), op).await
     }
 
     /// True when the map shows that an object is not there.
@@ -244,8 +256,8 @@ impl<R: Host> Image<R> {
             e.put(&old);
         });
 
-        match self.0.pool.operate(names::object_map(&self.0.id, snap), op).await {
-            Ok(_) | Err(Errno::ENOENT) => Ok(()),
+        match self.change_metadata(names::object_map(&self.0.id, snap), op).await {
+            Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),
         }
     }
@@ -276,11 +288,13 @@ impl<R: Host> Image<R> {
 
         let pool = &self.0.pool;
         let copied = match pool.read(self.map_name(), 0, 0).await {
-            Ok(all) => pool.write_full(names::object_map(&self.0.id, snap), all).await,
+            Ok(all) => {
+                self.change_metadata(names::object_map(&self.0.id, snap), Op::write().write_full(all)).await
+            }
             Err(e) => Err(e),
         };
         if copied.is_err() {
-            return self.distrust_map().await;
+            return self.flag_map(snap, false).await;
         }
 
         if !header.has(feature::FAST_DIFF) {
@@ -315,9 +329,10 @@ impl<R: Host> Image<R> {
         let next = header.snaps.keys().find(|s| **s > snap).copied().unwrap_or(SnapId::HEAD);
         if header.has(feature::FAST_DIFF) {
             let merged = match pool.call(oid.clone(), "rbd", "object_map_load", &[]).await {
+                Ok(_) if header.flags_at(snap) & INVALID != 0 => Err(Errno::EINVAL),
                 Ok(map) => {
                     let into = names::object_map(&self.0.id, next);
-                    pool.call_write(into, "rbd", "object_map_snap_remove", &map).await
+                    self.change_metadata(into, Op::write().call("rbd", "object_map_snap_remove", &map)).await
                 }
                 Err(e) => Err(e),
             };
@@ -325,7 +340,7 @@ impl<R: Host> Image<R> {
             match merged {
                 Ok(()) if next == SnapId::HEAD => self.reread_map().await?,
                 Ok(()) | Err(Errno::ENOENT) => {}
-                Err(_) => self.distrust_map().await?,
+                Err(_) => self.flag_map(next, false).await?,
             }
         }
 
@@ -335,36 +350,34 @@ impl<R: Host> Image<R> {
         }
     }
 
-    /// The image became as it was in a snapshot.
-    pub(crate) async fn rollback_map(&self, snap: SnapId) -> Result<(), Errno> {
+    /// Runs the rollback of the objects to a snapshot. The map is invalid until it is the snapshot's.
+    pub(crate) async fn rollback_map(
+        &self,
+        snap: SnapId,
+        rollback: impl Future<Output = Result<(), Errno>>,
+    ) -> Result<(), Errno> {
         if !self.header().has(feature::OBJECT_MAP) {
-            return Ok(());
+            return rollback.await;
         }
 
-        let pool = &self.0.pool;
         let changed = self.fast_diff(snap).await.ok().flatten().unwrap_or_default();
-        let written = async {
-            let loaded =
-                pool.call(names::object_map(&self.0.id, snap), "rbd", "object_map_load", &[]).await?;
-            let mut bits = BitVector::decode(&loaded).map_err(|_| Errno::EIO)?;
+        self.distrust_map().await?;
+        rollback.await?;
 
-            // What has changed since the snapshot now differs from the later ones.
-            for (object, change) in (0..bits.count).zip(changed) {
-                if change.is_some() && bits.get(object) == CLEAN {
-                    bits.set(object, EXISTS);
-                }
+        let loaded =
+            self.0.pool.call(names::object_map(&self.0.id, snap), "rbd", "object_map_load", &[]).await;
+        let Some(mut bits) = loaded.ok().and_then(|map| BitVector::decode(&map).ok()) else { return Ok(()) };
+
+        // What has changed since the snapshot now differs from the later ones.
+        for object in 0..bits.count {
+            if bits.get(object) == CLEAN && changed.get(object as usize) != Some(&None) {
+                bits.set(object, EXISTS);
             }
-
-            pool.call_write(self.map_name(), "rbd", "object_map_save", &bits.encode(true)).await
-        };
-
-        let written = written.await;
-        let is_invalid = self.header().flags_at(snap) & flag::OBJECT_MAP_INVALID != 0;
-        if written.is_err() || is_invalid {
-            self.distrust_map().await?;
         }
 
-        self.reread_map().await
+        self.save_map(SnapId::HEAD, &bits).await?;
+        self.reread_map().await?;
+        self.flag_map(SnapId::HEAD, self.header().flags_at(snap) & INVALID == 0).await
     }
 
     pub(crate) async fn reread_map(&self) -> Result<(), Errno> {

@@ -1,32 +1,65 @@
-//! What the other clients of an image are told around a snapshot.
+//! What the clients of an image tell each other around a snapshot.
 //!
 //! Invariant: when a snapshot has succeeded, every client that may write without the lock knows of it, or has
 //! lost its watch, and so its [lease](crate::lease). A write that does not know a snapshot changes it.
 
-use crate::notify::{NOTIFY, News, RequestId, read_response};
+use crate::notify::{News, RequestId, read_response, tell_all, tell_until_heard};
 use crate::state::Image;
-use crate::sync::Alone;
+use crate::sync::{Alone, within};
 use rados_core::Host;
-use rados_core::pool::Replies;
+use std::time::Duration;
 use types::Errno;
 use types::rbd::feature;
 
-/// So many notifies outlast the watch of a client that does not answer
-/// (`rbd_quiesce_notification_attempts`).
-const ATTEMPTS: usize = 10;
+/// Writes go on after this, if the client that wanted a snapshot has not come back. Librbd waits as long.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// Whether the other clients of an image are asked to come to rest before a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Quiesce {
+    /// The snapshot fails if one of them cannot, or does not answer.
+    #[default]
+    Required,
+    /// They are asked, and the snapshot is taken in any case.
+    IgnoreErrors,
+    /// They are not asked.
+    Skip,
+}
+
+impl Quiesce {
+    /// As a request to the lock's owner has it.
+    pub(crate) fn flags(self) -> u64 {
+        match self {
+            Quiesce::Required => 0,
+            Quiesce::Skip => 1 << 1,
+            Quiesce::IgnoreErrors => 1 << 2,
+        }
+    }
+
+    pub(crate) fn from_flags(flags: u64) -> Quiesce {
+        [Quiesce::Skip, Quiesce::IgnoreErrors]
+            .into_iter()
+            .find(|how| flags & how.flags() != 0)
+            .unwrap_or_default()
+    }
+}
 
 /// Takes snapshots by `take` while the images' users are at rest, and nothing else is done with them.
 pub(crate) async fn quiesced<R: Host, T>(
     images: &[Image<R>],
+    how: Quiesce,
     take: impl AsyncFnOnce() -> Result<T, Errno>,
 ) -> Result<T, Errno> {
     let mut asked = Vec::new();
     let at_rest = async {
-        for image in images {
-            let request = u64::from(image.rados().now().nsec) + 1;
-            let id = RequestId { client: image.client_id(), request };
+        for image in images.iter().filter(|_| how != Quiesce::Skip) {
+            let id = RequestId { client: image.client_id(), request: image.rados().random() };
             asked.push((image, id));
-            image.quiesce(id).await?;
+
+            let answer = image.quiesce(id).await;
+            if how == Quiesce::Required {
+                answer?;
+            }
         }
 
         let mut alone: Vec<Alone<'_>> = Vec::new();
@@ -35,52 +68,100 @@ pub(crate) async fn quiesced<R: Host, T>(
         }
         take().await
     };
-
     let taken = at_rest.await;
-    for (image, id) in asked {
-        image.tell(News::Unquiesce(id));
+
+    // Even after an error, some images may have their snapshot.
+    let mut announced = Ok(());
+    for image in images {
+        if taken.is_ok() || image.0.is_unannounced.get() {
+            announced = announced.and(image.announce_to_writers().await);
+        }
     }
 
-    let taken = taken?;
-    for image in images {
-        image.announce_snapshot().await?;
+    for (image, id) in asked {
+        tell_all(image.pool(), image.header_name(), News::Unquiesce(id)).await;
     }
-    Ok(taken)
+    taken.and_then(|taken| announced.map(|()| taken))
 }
 
 impl<R: Host> Image<R> {
     /// [`quiesced`] for this image alone.
-    pub(crate) async fn quiesced<T>(&self, take: impl AsyncFnOnce() -> Result<T, Errno>) -> Result<T, Errno> {
-        quiesced(std::slice::from_ref(self), take).await
+    pub(crate) async fn quiesced<T>(
+        &self,
+        how: Quiesce,
+        take: impl AsyncFnOnce() -> Result<T, Errno>,
+    ) -> Result<T, Errno> {
+        quiesced(std::slice::from_ref(self), how, take).await
     }
 
     /// Lets file systems and the like come to rest. An error when one of them cannot, or does not answer.
     async fn quiesce(&self, id: RequestId) -> Result<(), Errno> {
-        let replies = self.tell_until_heard(&News::Quiesce(id)).await?;
+        let replies = tell_until_heard(self.pool(), self.header_name(), &News::Quiesce(id)).await?;
         let mut refusals = replies.replies.values().filter_map(read_response).filter_map(Result::err);
         refusals.find(|e| *e != Errno::EOPNOTSUPP).map_or(Ok(()), Err)
     }
 
-    async fn announce_snapshot(&self) -> Result<(), Errno> {
-        // Whoever gets the lock reads the header.
+    /// Says that the header changed, and gives the others one notify's time to answer.
+    pub(crate) async fn tell_update(&self) {
+        let _announcing = self.0.announcing.enter().await;
+        self.0.is_unannounced.set(false);
+        tell_all(self.pool(), self.header_name(), News::HeaderUpdated).await;
+    }
+
+    /// Says it until each of them has answered or is gone.
+    pub(crate) async fn announce_to_all(&self) -> Result<(), Errno> {
+        let _announcing = self.0.announcing.enter().await;
+        self.0.is_unannounced.set(false);
+        tell_until_heard(self.pool(), self.header_name(), &News::HeaderUpdated).await.map(drop)
+    }
+
+    /// The same for a change that only writers must know. One that gets the lock reads the header anyway.
+    pub(crate) async fn announce_to_writers(&self) -> Result<(), Errno> {
         if self.header().has(feature::EXCLUSIVE_LOCK) {
             self.tell_update().await;
             return Ok(());
         }
-        self.tell_until_heard(&News::HeaderUpdated).await.map(drop)
+        self.announce_to_all().await
     }
 
-    /// Repeats a notify until each watcher has answered or is gone.
-    pub(crate) async fn tell_until_heard(&self, news: &News) -> Result<Replies, Errno> {
-        for _ in 0..ATTEMPTS {
-            let (result, replies) = self.0.pool.notify(self.header_name(), news.write(), NOTIFY).await;
-            if result != Err(Errno::ETIMEDOUT) {
-                return result.map(|()| replies);
-            }
-            if planted!(ImpatientSnapshot) {
-                return Ok(replies);
-            }
+    // ---- the other side -----------------------------------------------------------------------------------
+
+    /// True for a client that may write at any time, so that no handover of the lock brings it to rest.
+    pub(crate) fn writes_unlocked(&self) -> bool {
+        !self.0.read_only && !self.header().has(feature::EXCLUSIVE_LOCK)
+    }
+
+    /// Waits for the requests and operations that began with an older header.
+    pub(crate) async fn drain(&self) {
+        // An operation of our own may be inside, and wait for the answer to its notify.
+        if self.0.announcing.is_empty() {
+            drop(self.0.io.enter_alone().await);
         }
-        Err(Errno::ETIMEDOUT)
+    }
+
+    /// New writes wait for another client's snapshot.
+    pub(crate) fn pause_writes(&self, id: RequestId) {
+        if !self.0.pauses.borrow_mut().insert(id) {
+            return;
+        }
+
+        let image = self.clone();
+        self.rados().spawn(async move {
+            let has_ended = || (image.0.closed.get() || !image.0.pauses.borrow().contains(&id)).then_some(());
+            within(image.rados().sleep(PAUSE_MAX), image.0.changed.until(has_ended)).await;
+            image.resume_writes(id);
+        });
+    }
+
+    pub(crate) fn resume_writes(&self, id: RequestId) {
+        if self.0.pauses.borrow_mut().remove(&id) {
+            // The snapshot may be there, although its client has died before it could say so.
+            self.0.stale.set(true);
+            self.0.changed.tell();
+        }
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        !self.0.pauses.borrow().is_empty()
     }
 }

@@ -6,7 +6,11 @@ use crate::state::Image;
 use crate::sync::{Boxed, all};
 use bytes::{Bytes, BytesMut};
 use rados_core::{Answer, Ask, Host, Op};
+use types::rbd::snap_ns;
 use types::{Errno, SnapId};
+
+/// Librbd's answer for an image whose data pool is gone.
+const ENODEV: i32 = 19;
 
 /// Writes the pieces of a range into its buffer. Bytes without a piece become zero.
 ///
@@ -48,6 +52,7 @@ impl<R: Host> Image<R> {
     /// The offset and length in the image of a range that a user means, cut off where the image ends. EINVAL
     /// when it begins behind that.
     pub(crate) fn image_range(&self, offset: u64, length: u64) -> Result<(u64, u64), Errno> {
+        self.check_readable()?;
         let start = self.data_offset();
         let size = self.0.header.borrow().size_at(self.snap())?.saturating_sub(start);
         if offset > size || (offset == size && length > 0) {
@@ -56,17 +61,54 @@ impl<R: Host> Image<R> {
         Ok((start + offset, length.min(size - offset)))
     }
 
+    /// ENOENT at a snapshot that is losing its bytes. The OSDs would give zeros for them.
+    fn check_readable(&self) -> Result<(), Errno> {
+        if self.snap() == SnapId::HEAD {
+            return Ok(());
+        }
+
+        let header = self.0.header.borrow();
+        let snap = &header.snap(self.snap())?.info;
+        if snap.namespace.kind == snap_ns::TRASH && snap.child_count == 0 {
+            Err(Errno::ENOENT)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Repeats a read until nothing that it went by has changed under it.
+    async fn confirmed<T>(&self, read: impl AsyncFn() -> Result<T, Errno>) -> Result<T, Errno> {
+        loop {
+            let generation = self.0.generation.get();
+            let found = read().await;
+            if matches!(found, Err(e) if e != Errno::ENOENT) {
+                return found;
+            }
+
+            self.catch_up().await?;
+            self.check_readable()?;
+            if self.0.generation.get() == generation {
+                return found;
+            }
+        }
+    }
+
+    /// A request to a deleted pool gets ENOENT, as one for a hole does.
+    pub(crate) fn has_data_pool(&self) -> bool {
+        self.rados().map().pools.contains_key(&self.0.data.borrow().id)
+    }
+
     /// Reads a range, cut off where the image ends. Gives the pieces in order, and the length that was read.
     pub async fn read_pieces(&self, offset: u64, length: u64) -> Result<(Vec<Piece>, u64), Errno> {
         let _pass = self.reading().await?;
         let (offset, length) = self.image_range(offset, length)?;
         self.touch(false);
 
-        let pieces = match self.volume() {
-            None => self.pieces_of(offset, length).await?,
-            Some(volume) => self.decrypted(&volume, offset, length).await?,
+        let read = async || match self.volume() {
+            None => self.pieces_of(offset, length).await,
+            Some(volume) => self.decrypted(&volume, offset, length).await,
         };
-        Ok((pieces, length))
+        Ok((self.confirmed(read).await?, length))
     }
 
     /// The same in one piece.
@@ -125,6 +167,7 @@ impl<R: Host> Image<R> {
         match bytes_of(self.rados().ask(self.read_request(&x)).await, x.length) {
             Ok(bytes) if bytes.is_empty() => Ok(Some(Vec::new())),
             Ok(bytes) => Ok(Some(vec![Piece { at: x.at, bytes }])),
+            Err(Errno::ENOENT) if !self.has_data_pool() => Err(Errno::new(ENODEV)),
             Err(Errno::ENOENT) => Ok(None),
             Err(e) => Err(e),
         }
@@ -164,7 +207,8 @@ impl<R: Host> Image<R> {
     /// All that an object would have from the parent, as pieces of the object.
     pub(crate) async fn parents_object(&self, object: u64) -> Result<Vec<Piece>, Errno> {
         let length = self.0.header.borrow().layout.object_size();
-        let mut pieces = self.read_parent(Extent { object, offset: 0, length, at: 0 }).await?;
+        let whole = Extent { object, offset: 0, length, at: 0 };
+        let mut pieces = self.confirmed(async || self.read_parent(whole).await).await?;
         pieces.retain(|p| p.bytes.iter().any(|b| *b != 0));
         Ok(pieces)
     }

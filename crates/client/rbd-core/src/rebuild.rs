@@ -1,15 +1,14 @@
 //! Making an object map again from the objects, and comparing the two.
 
-use crate::header::Rbd;
 use crate::names;
 use crate::state::Image;
 use crate::sync::{AT_ONCE, each};
+use rados_core::Host;
 use rados_core::op::ObjectClone;
-use rados_core::{Host, Op};
 use std::cell::{Cell, RefCell};
 use types::rbd::bitvector::BitVector;
+use types::rbd::feature;
 use types::rbd::object_state::{CLEAN, EXISTS, NONE};
-use types::rbd::{feature, flag};
 use types::{Errno, SnapId};
 
 /// The state that a map must show for an object. `snaps` are the image's, oldest first.
@@ -33,7 +32,11 @@ fn state_at(clones: &[ObjectClone], seq: SnapId, snaps: &[SnapId], at: SnapId, f
 
 impl<R: Host> Image<R> {
     /// The map that the image, or a snapshot of it, should have.
-    async fn true_map(&self, at: SnapId, progress: &impl Fn(u64, u64)) -> Result<BitVector, Errno> {
+    pub(crate) async fn true_map(
+        &self,
+        at: SnapId,
+        progress: &impl Fn(u64, u64),
+    ) -> Result<BitVector, Errno> {
         let header = self.header();
         let objects = header.layout.objects(header.size_at(at)?);
         let snaps: Vec<SnapId> = header.snaps.keys().copied().collect();
@@ -59,16 +62,6 @@ impl<R: Host> Image<R> {
         Ok(bits.into_inner())
     }
 
-    async fn flag_map(&self, at: SnapId, bits: u64) -> Result<(), Errno> {
-        let op = Op::write().rbd("set_flags", |e| {
-            e.u64(bits);
-            e.u64(flag::OBJECT_MAP_INVALID | flag::FAST_DIFF_INVALID);
-            e.put(&at);
-        });
-        self.0.pool.operate(self.header_name(), op).await?;
-        self.reload().await
-    }
-
     /// Makes the map of the image (`HEAD`), or of a snapshot, again. EINVAL for an image without one.
     pub async fn rebuild_object_map(&self, at: SnapId, progress: impl Fn(u64, u64)) -> Result<(), Errno> {
         {
@@ -78,12 +71,11 @@ impl<R: Host> Image<R> {
             }
 
             let bits = self.true_map(at, &progress).await?;
-            let oid = names::object_map(&self.0.id, at);
-            self.0.pool.call_write(oid, "rbd", "object_map_save", &bits.encode(true)).await?;
-            self.flag_map(at, 0).await?;
+            self.save_map(at, &bits).await?;
             if at == SnapId::HEAD {
                 self.reread_map().await?;
             }
+            self.flag_map(at, true).await?;
         }
 
         self.tell_update().await;
@@ -112,7 +104,7 @@ impl<R: Host> Image<R> {
 
             let wrong: Vec<u64> = (0..should.count).filter(is_wrong).collect();
             if !wrong.is_empty() {
-                self.flag_map(at, flag::OBJECT_MAP_INVALID | flag::FAST_DIFF_INVALID).await?;
+                self.flag_map(at, false).await?;
             }
             wrong
         };

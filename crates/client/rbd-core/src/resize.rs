@@ -1,14 +1,17 @@
 //! Sizes and features of an image.
 
-use crate::header::Rbd;
-use crate::names;
+use crate::header::{Rbd, update_parent};
 use crate::state::Image;
 use crate::sync::{AT_ONCE, Boxed, GoOn, each};
+use crate::{names, object_map};
 use rados_core::{Host, Op};
 use std::cell::Cell;
 use types::rbd::bitvector::BitVector;
-use types::rbd::{feature, flag};
+use types::rbd::{Parent, feature};
 use types::{Errno, SnapId};
+
+/// Librbd loads no map of more objects.
+const MAP_OBJECTS_MAX: u64 = 256_000_000;
 
 impl<R: Host> Image<R> {
     /// Changes the size, with the header of an encrypted image. EINVAL when it would shrink and must not.
@@ -26,8 +29,7 @@ impl<R: Host> Image<R> {
             self.change_size(size, &progress).await?;
         }
 
-        self.tell_update().await;
-        Ok(())
+        self.announce_to_writers().await
     }
 
     /// The same, when nothing else is done with the image.
@@ -41,6 +43,13 @@ impl<R: Host> Image<R> {
             let header = self.header();
             if size == header.size {
                 return Ok(());
+            }
+
+            if size > header.size
+                && header.has(feature::OBJECT_MAP)
+                && header.layout.objects(size) > MAP_OBJECTS_MAX
+            {
+                return Err(Errno::EINVAL);
             }
 
             if size < header.size {
@@ -62,7 +71,7 @@ impl<R: Host> Image<R> {
         }
 
         let op = self.guarded().rbd("set_size", |e| e.u64(size));
-        self.0.pool.operate(self.header_name(), op).await?;
+        self.change_metadata(self.header_name(), op).await?;
         if size < header.size {
             self.resize_map(objects).await?;
         }
@@ -82,7 +91,6 @@ impl<R: Host> Image<R> {
             let shared = header.layout.objects(header.overlap_at(SnapId::HEAD));
             each(AT_ONCE, keep..shared.max(keep), |object| self.flatten_object(object)).await?;
         }
-        self.remove_all(keep..all, progress).await?;
 
         // An object that the end lies in is cut off there, or it would come back when the image grows.
         let period = header.layout.object_size() * header.layout.stripe().1;
@@ -93,7 +101,17 @@ impl<R: Host> Image<R> {
             }
         }
 
-        Ok(())
+        // If this is interrupted, the parent's bytes must not show where the image had its own.
+        if size < header.overlap_at(SnapId::HEAD) {
+            let cut = |parent: Parent| {
+                Some(Parent { head_overlap: Some(parent.head_overlap?.min(size)), ..parent })
+            };
+            self.renew_lease().await?;
+            self.0.is_unannounced.set(true);
+            update_parent(self.pool(), self.id(), cut).await?;
+            self.reload().await?;
+        }
+        self.remove_all(keep..all, progress).await
     }
 
     async fn write_tail(&self, object: u64, offset: u64) -> Result<(), Errno> {
@@ -158,60 +176,65 @@ impl<R: Host> Image<R> {
 
             if on && bits & map != 0 {
                 self.make_maps().await?;
+                self.set_flags(object_map::INVALID).await?;
             }
 
             let op = self.guarded().rbd("set_features", |e| {
                 e.u64(new);
                 e.u64(bits);
             });
-            self.0.pool.operate(self.header_name(), op).await?;
-
-            // New maps say that everything may exist, until they are rebuilt.
-            let invalid = if bits & map != 0 { flag::OBJECT_MAP_INVALID } else { 0 }
-                | if bits & (map | diff) != 0 { flag::FAST_DIFF_INVALID } else { 0 };
-            if invalid != 0 {
-                self.set_flags(if on { invalid } else { 0 }, invalid).await?;
-            }
+            self.change_metadata(self.header_name(), op).await?;
 
             if !on && bits & map != 0 {
                 self.forget_map();
+                self.set_flags(0).await?;
                 self.remove_maps().await?;
             }
 
             self.reload().await?;
             if !on && bits & lock != 0 {
                 self.drop_lock().await;
-            } else if on && bits & map != 0 {
+            } else if on && bits & map != 0 && self.is_owner() {
                 self.open_map().await?;
             }
         }
 
-        self.tell_update().await;
-        Ok(())
+        // A writer that misses a new lock would write past it.
+        self.announce_to_all().await
     }
 
-    /// Sets flags of the image and all its snapshots.
-    pub(crate) async fn set_flags(&self, bits: u64, mask: u64) -> Result<(), Errno> {
+    /// Sets the flags of all the image's maps.
+    async fn set_flags(&self, bits: u64) -> Result<(), Errno> {
         let header = self.header();
         for snap in header.snaps.keys().copied().chain([SnapId::HEAD]) {
             let op = Op::write().rbd("set_flags", |e| {
                 e.u64(bits);
-                e.u64(mask);
+                e.u64(object_map::INVALID);
                 e.put(&snap);
             });
-            self.0.pool.operate(self.header_name(), op).await?;
+            self.change_metadata(self.header_name(), op).await?;
         }
 
         Ok(())
     }
 
+    /// New maps say that everything may exist, until they are rebuilt. Those of a clone must not: librbd's
+    /// rebuild keeps that state, and its flatten then skips the objects.
     async fn make_maps(&self) -> Result<(), Errno> {
         let header = self.header();
         for snap in header.snaps.keys().copied().chain([SnapId::HEAD]) {
+            let objects = header.layout.objects(header.size_at(snap)?);
+            if objects > MAP_OBJECTS_MAX {
+                return Err(Errno::EINVAL);
+            }
+
             let mut bits = BitVector::default();
-            bits.resize(header.layout.objects(header.size_at(snap)?), types::rbd::object_state::EXISTS);
-            let oid = names::object_map(&self.0.id, snap);
-            self.0.pool.call_write(oid, "rbd", "object_map_save", &bits.encode(true)).await?;
+            if header.parent.is_some() || header.migration.is_some() {
+                bits = self.true_map(snap, &|_, _| ()).await?;
+            } else {
+                bits.resize(objects, types::rbd::object_state::EXISTS);
+            }
+            self.save_map(snap, &bits).await?;
         }
 
         Ok(())
@@ -219,7 +242,7 @@ impl<R: Host> Image<R> {
 
     pub(crate) async fn remove_maps(&self) -> Result<(), Errno> {
         for snap in self.header().snaps.keys().copied().chain([SnapId::HEAD]) {
-            match self.0.pool.remove(names::object_map(&self.0.id, snap)).await {
+            match self.change_metadata(names::object_map(&self.0.id, snap), Op::write().remove()).await {
                 Ok(()) | Err(Errno::ENOENT) => {}
                 Err(e) => return Err(e),
             }

@@ -3,10 +3,14 @@
 use crate::directory::ignore;
 use crate::header::{Rbd, Snap};
 use crate::names;
-use crate::state::Image;
+use crate::notify::{ERESTART, Work};
+use crate::quiesce::Quiesce;
+use crate::state::{Access, Image};
 use crate::sync::{AT_ONCE, Boxed, each};
+use rados_core::op::{self, Cmp};
+use rados_core::pool::key_set;
 use rados_core::{Host, Op, Pool};
-use types::rbd::{SnapNamespace, feature, protection, snap_ns};
+use types::rbd::{SnapInfo, SnapNamespace, feature, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
 impl<R: Host> Image<R> {
@@ -18,7 +22,12 @@ impl<R: Host> Image<R> {
 
     /// Takes a snapshot. EEXIST when there is one of that name.
     pub async fn snap_create(&self, name: &str) -> Result<(), Errno> {
-        self.snap_create_in(name, &SnapNamespace::default()).await
+        self.snap_create_with(name, Quiesce::Required).await
+    }
+
+    /// The same, with a choice of what the image's other clients are asked.
+    pub async fn snap_create_with(&self, name: &str, quiesce: Quiesce) -> Result<(), Errno> {
+        self.snap_create_in(name, &SnapNamespace::default(), quiesce).await
     }
 
     #[inline(never)]
@@ -26,13 +35,37 @@ impl<R: Host> Image<R> {
         &'a self,
         name: &'a str,
         namespace: &'a SnapNamespace,
+        quiesce: Quiesce,
     ) -> Boxed<'a, Result<(), Errno>> {
         Box::pin(async move {
             self.refresh().await?;
             if self.header().snap_named(name, namespace).is_ok() {
+                // The attempt that made it may have ended before all writers knew.
+                self.announce_to_writers().await?;
                 return Err(Errno::EEXIST);
             }
-            self.quiesced(async || self.take_snap_alone(name, namespace).await).await.map(drop)
+            self.check_writable()?;
+
+            let take = async || {
+                self.quiesced(quiesce, async || self.take_snap_alone(name, namespace).await).await.map(drop)
+            };
+            if !self.lacks_lock() || self.0.access.get() != Access::User || self.owner().await.is_err() {
+                return take().await;
+            }
+
+            // If we took the lock and died, librbd would take it back and write, without reading the header.
+            let work =
+                Work::SnapCreate { name: name.into(), namespace: namespace.clone(), flags: quiesce.flags() };
+            match self.ask_owner(work, &|_, _| ()).await {
+                Ok(()) => self.reload().await,
+                // Linux's client takes no such work, and a guest may lack the rights.
+                Err(Errno::EOPNOTSUPP | Errno::EPERM | Errno::EACCES) => take().await,
+                // The owner has lost its lock, perhaps only after the snapshot.
+                Err(e) if e.code() == ERESTART || [Errno::ESHUTDOWN, Errno::EBUSY].contains(&e) => {
+                    ignore(Errno::EEXIST, take().await)
+                }
+                Err(e) => Err(e),
+            }
         })
     }
 
@@ -54,13 +87,19 @@ impl<R: Host> Image<R> {
                     e.put(namespace);
                 });
 
-                match self.0.pool.operate(self.header_name(), add).await {
-                    Ok(_) => {
+                let added = self.change_metadata(self.header_name(), add).await;
+
+                // Whatever fails from here on, no write may go by the header that lacks the snapshot.
+                self.0.stale.set(true);
+                match added {
+                    Ok(()) => {
                         self.snap_map(id).await?;
                         self.complete_original(id, namespace).await?;
                         self.reload().await?;
                         return Ok(id);
                     }
+                    // These may hide that it was added. Without its id it would read as zeros.
+                    Err(e @ (Errno::ETIMEDOUT | Errno::ESHUTDOWN)) => return Err(e),
                     Err(e) => {
                         data.remove_snap_id(id).await?;
                         // A newer id was used meanwhile.
@@ -82,60 +121,87 @@ impl<R: Host> Image<R> {
     #[inline(never)]
     pub(crate) fn remove_snap(&self, id: SnapId) -> Boxed<'_, Result<(), Errno>> {
         Box::pin(async move {
-            {
-                let _alone = self.alone_with_header().await?;
-                let header = self.header();
-                let snap = header.snap(id)?;
-                if snap.protection != protection::UNPROTECTED {
-                    return Err(Errno::EBUSY);
-                }
-
-                let oid = self.header_name();
-                let kind = snap.info.namespace.kind;
-                let mut has_clones = snap.info.child_count > 0;
-                if kind == snap_ns::TRASH && has_clones {
-                    return Err(Errno::EBUSY);
-                }
-
-                // It loses its name before its bytes. From then on nobody clones it or rolls back to it, and
-                // a reader can see its end. A mirror snapshot has no such users.
-                let is_nameless = [snap_ns::TRASH, snap_ns::MIRROR].contains(&kind);
-                if has_clones || !(is_nameless || planted!(SnapshotSkipsTrash)) {
-                    let op = self.guarded().rbd("snapshot_trash_add", |e| e.put(&id));
-                    ignore(Errno::EEXIST, self.0.pool.operate(oid.clone(), op).await.map(drop))?;
-
-                    // Only now does the number of its clones hold. One that goes later takes it along.
-                    self.reload().await?;
-                    has_clones = self.header().snap(id).map_or(true, |s| s.info.child_count > 0);
-                }
-
-                if !has_clones {
-                    if kind == snap_ns::MIRROR {
-                        self.remove_mirror_settings(id).await?;
-                    }
-                    self.unsnap_map(id).await?;
-                    let data = self.0.data.borrow().clone();
-                    data.remove_snap_id(id).await?;
-                    self.0.pool.operate(oid, self.guarded().rbd("snapshot_remove", |e| e.put(&id))).await?;
-                }
-
-                self.reload().await?;
-                if let Some(parent) = header.parent.as_ref().filter(|_| self.header().parent.is_none()) {
-                    // The image itself was flattened before: this was the last one that shared bytes.
-                    crate::clone::detach_child(&self.0.pool, &self.0.id, parent).await?;
-                }
+            if !self.trash_snap(id).await? {
+                self.tell_update().await;
+                return Ok(());
             }
 
+            // Its readers learn of its end before its bytes go.
+            if self.header().snap(id).is_ok_and(|snap| snap.info.namespace.kind == snap_ns::TRASH) {
+                self.announce_to_all().await?;
+            }
+
+            // Another client may finish the removal.
+            ignore(Errno::ENOENT, self.release_snap(id).await)?;
             self.tell_update().await;
             Ok(())
         })
+    }
+
+    /// A snapshot loses its name before its bytes. From then on nobody clones it or rolls back to it. False
+    /// if it stays for its clones.
+    async fn trash_snap(&self, id: SnapId) -> Result<bool, Errno> {
+        let _alone = self.alone_with_header().await?;
+        if self.header().snap(id)?.protection != protection::UNPROTECTED {
+            return Err(Errno::EBUSY);
+        }
+        if self.header().snap(id)?.info.child_count > 0 {
+            self.detach_former_clones(id, self.new_clones(id).await?).await?;
+        }
+
+        let header = self.header();
+        let snap = &header.snap(id)?.info;
+        match (snap.namespace.kind, snap.child_count) {
+            // A mirror snapshot has no such users.
+            (snap_ns::TRASH | snap_ns::MIRROR, 0) => return Ok(true),
+            (snap_ns::TRASH, _) => return Err(Errno::EBUSY),
+            (_, 0) if planted!(SnapshotSkipsTrash) => return Ok(true),
+            _ => {}
+        }
+
+        let op = self.guarded().rbd("snapshot_trash_add", |e| e.put(&id));
+        ignore(Errno::EEXIST, self.change_metadata(self.header_name(), op).await)?;
+
+        // Only now does the number of its clones hold. One that goes later takes it along.
+        self.reload().await?;
+        Ok(self.header().snap(id).is_ok_and(|snap| snap.info.child_count == 0))
+    }
+
+    /// Frees the bytes of a snapshot that nobody uses, and removes it from the header.
+    async fn release_snap(&self, id: SnapId) -> Result<(), Errno> {
+        let _alone = self.alone_with_header().await?;
+        let header = self.header();
+        if header.snap(id)?.info.namespace.kind == snap_ns::MIRROR {
+            self.remove_mirror_settings(id).await?;
+        }
+        self.unsnap_map(id).await?;
+
+        // The data pool may have been deleted.
+        let data = self.0.data.borrow().clone();
+        ignore(Errno::ENOENT, data.remove_snap_id(id).await)?;
+
+        self.change_metadata(self.header_name(), self.guarded().rbd("snapshot_remove", |e| e.put(&id)))
+            .await?;
+        self.reload().await?;
+
+        if let Some(parent) = header.parent.as_ref().filter(|_| self.header().parent.is_none()) {
+            // The image itself was flattened before: this was the last one that shared bytes.
+            crate::clone::detach_child(&self.0.pool, &self.0.id, parent).await?;
+        }
+        Ok(())
     }
 
     /// Removes the snapshots that an interrupted removal has left in the trash. They have no name any more,
     /// so whoever repeats a removal by name calls this, too.
     pub async fn finish_snap_removals(&self) -> Result<(), Errno> {
         for Snap { info, .. } in self.snaps().await? {
-            if info.namespace.kind == snap_ns::TRASH && info.child_count == 0 {
+            if info.namespace.kind != snap_ns::TRASH {
+                continue;
+            }
+
+            let clones = self.new_clones(info.id).await?;
+            ignore(Errno::ENOENT, self.detach_former_clones(info.id, clones).await)?;
+            if self.header().snap(info.id).is_ok_and(|snap| snap.info.child_count == 0) {
                 ignore(Errno::ENOENT, self.snap_remove(info.id).await)?;
             }
         }
@@ -170,10 +236,38 @@ impl<R: Host> Image<R> {
     /// Changes the header's facts, which needs no lock.
     pub(crate) async fn change_header(&self, op: Op) -> Result<(), Errno> {
         self.check_writable()?;
-        self.0.pool.operate(self.header_name(), op).await?;
+        self.change_metadata(self.header_name(), op).await?;
         self.reload().await?;
         self.tell_update().await;
         Ok(())
+    }
+
+    /// Changes a snapshot's protection if it is still `from`. EBUSY if another client was quicker, and ENOENT
+    /// if the snapshot has gone to the trash.
+    async fn change_protection(&self, id: SnapId, from: u8, to: u8) -> Result<(), Errno> {
+        let key = format!("snapshot_{:016x}", id.0);
+        let read = Op::read()
+            .omap_get_by_keys(&key_set([key.as_str()]))
+            .rbd("snapshot_get", |e| e.put(&id))
+            .rbd("get_protection_status", |e| e.put(&id));
+
+        loop {
+            let found = self.0.pool.operate(self.header_name(), read.clone()).await?;
+            let (_, record) = op::pairs(&found.output(0))?.into_iter().next().ok_or(Errno::ENOENT)?;
+            if found.decoded::<SnapInfo>(1)?.namespace.kind == snap_ns::TRASH {
+                return Err(Errno::ENOENT);
+            }
+            if ![from, to].contains(&found.decoded(2)?) {
+                return Err(Errno::EBUSY);
+            }
+
+            let mut change = Op::write().cmp_omap(key.as_bytes(), Cmp::Eq, &record);
+            change.ops.extend(Self::protect_op(id, to).ops);
+            match self.change_header(change).await {
+                Err(Errno::ECANCELED) => {}
+                done => return done,
+            }
+        }
     }
 
     pub(crate) fn protect_op(id: SnapId, status: u8) -> Op {
@@ -197,7 +291,7 @@ impl<R: Host> Image<R> {
             return Err(Errno::EBUSY);
         }
 
-        self.change_header(Self::protect_op(snap.info.id, protection::PROTECTED)).await
+        self.change_protection(snap.info.id, snap.protection, protection::PROTECTED).await
     }
 
     /// Ends the protection. EINVAL when there is none, EBUSY while there are clones.
@@ -212,18 +306,27 @@ impl<R: Host> Image<R> {
 
         let id = snap.info.id;
         // From here on nobody makes another clone.
-        self.change_header(Self::protect_op(id, protection::UNPROTECTING)).await?;
+        self.change_protection(id, protection::PROTECTED, protection::UNPROTECTING).await?;
 
-        let status = match self.old_clones(id).await {
+        let remaining = async {
+            if self.old_clones(id).await?.is_empty() {
+                return Ok(Vec::new());
+            }
+            self.detach_former_clones(id, self.children(id).await?).await?;
+            self.old_clones(id).await
+        };
+        let status = match remaining.await {
             Ok(clones) if clones.is_empty() => protection::UNPROTECTED,
             _ => protection::PROTECTED,
         };
-        self.change_header(Self::protect_op(id, status)).await?;
+        self.change_protection(id, protection::UNPROTECTING, status).await?;
         if status == protection::UNPROTECTED { Ok(()) } else { Err(Errno::EBUSY) }
     }
 
     /// Clones of version 1 in all pools: pool and image id.
     pub async fn old_clones(&self, snap: SnapId) -> Result<Vec<(PoolId, String)>, Errno> {
+        // A clone may lie in a pool that is newer than our map.
+        self.rados().await_map(None).await;
         let pools: Vec<PoolId> = self.rados().map().pools.keys().copied().collect();
         let input = crate::clone::old_parent(self.0.pool.id, &self.0.id, snap);
         let mut clones = Vec::new();
@@ -256,8 +359,7 @@ impl<R: Host> Image<R> {
             self.rollback_alone(id, &progress).await?;
         }
 
-        self.tell_update().await;
-        Ok(())
+        self.announce_to_writers().await
     }
 
     /// The same when nothing else is done with the image.
@@ -281,8 +383,7 @@ impl<R: Host> Image<R> {
             rolled
         };
 
-        each(AT_ONCE, 0..all, &work).await?;
-        self.rollback_map(id).await?;
+        self.rollback_map(id, each(AT_ONCE, 0..all, &work)).await?;
         self.reload().await
     }
 

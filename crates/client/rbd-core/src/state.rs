@@ -14,6 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
+use std::time::Duration;
 use types::rbd::bitvector::BitVector;
 use types::{SnapId, Utime};
 
@@ -104,10 +105,15 @@ pub(crate) struct Inner<R: Host> {
     pub has_cache: bool,
     pub cache: Cache<Inside<R>>,
     pub watch: RefCell<Option<Watched>>,
-    /// When a request left that found the watch alive (`lease`).
-    pub lease_start: Cell<Utime>,
-    pub renewing: Gate,
-    pub is_fenced: Cell<bool>,
+    pub lease: Lease,
+    /// Other clients' snapshots that new writes wait for.
+    pub pauses: RefCell<BTreeSet<RequestId>>,
+    /// This client has changed the header, and not yet said so.
+    pub is_unannounced: Cell<bool>,
+    /// Holds this client's notifies about the header while they are under way.
+    pub announcing: Gate,
+    /// Rises when a read under way may have looked in the wrong place: the parent or the lock has gone.
+    pub generation: Cell<u64>,
     pub owner: Ownership,
     pub map: ObjectMap,
     /// Somebody said something about the lock, or the header.
@@ -117,6 +123,18 @@ pub(crate) struct Inner<R: Host> {
     pub closed: Cell<bool>,
     /// When the header last recorded a read, and a write.
     pub touched: Cell<(Utime, Utime)>,
+}
+
+/// For how long this client can count on its watch (`lease.rs`).
+#[derive(Default)]
+pub(crate) struct Lease {
+    /// When a request left that found the watch alive. `None` for a handle without a watch.
+    pub start: Cell<Option<Utime>>,
+    pub term: Cell<Duration>,
+    pub renewing: Gate,
+    /// The watch was lost since the last renewal.
+    pub has_missed: Cell<bool>,
+    pub is_fenced: Cell<bool>,
 }
 
 /// This client's part in the image's migration.
@@ -168,10 +186,16 @@ pub struct Ownership {
     pub(crate) held: Cell<bool>,
     /// Others that ask are refused (`rbd_lock_acquire`).
     pub(crate) keep: Cell<bool>,
+    /// The program has taken the lock itself once, so a write does not ask for it.
+    pub(crate) is_manual: Cell<bool>,
+    /// Taken while the lock is acquired or released, or its cookie changes.
     pub(crate) acquiring: Gate,
+    /// Holds the work of others. Its requester would repeat it if the lock went meanwhile.
+    pub(crate) working: Gate,
     pub(crate) cookie: RefCell<String>,
     /// The work that others gave us, with its result when there is one.
     pub(crate) work: RefCell<BTreeMap<RequestId, Option<i32>>>,
+    pub(crate) requesting: Gate,
     pub(crate) request: Cell<Option<Request>>,
     /// Times that somebody let the lock go.
     pub(crate) releases: Cell<u64>,

@@ -78,6 +78,11 @@ impl Gate {
         self.alone.get()
     }
 
+    /// True while nobody is in there.
+    pub fn is_empty(&self) -> bool {
+        !self.alone.get() && self.inside.get() == 0
+    }
+
     /// Goes out again.
     pub fn leave(&self) {
         self.inside.set(self.inside.get() - 1);
@@ -91,8 +96,7 @@ impl Gate {
         self.wanting.set(self.wanting.get() + 1);
         let _wanting = Wanting(self);
         let poll = || {
-            let is_empty = !self.alone.get() && self.inside.get() == 0;
-            is_empty.then(|| {
+            self.is_empty().then(|| {
                 self.alone.set(true);
                 Alone(self)
             })

@@ -158,10 +158,10 @@ impl<R: Host> Image<R> {
         }
 
         self.settled(x.object).await;
-        self.will_exist(x.object..x.object + 1).await.map_err(plain)?;
         if self.is_shared(x.object) {
             self.copy_up(x.object).await.map_err(plain)?;
         }
+        self.will_exist(x.object..x.object + 1).await.map_err(plain)?;
 
         self.renew_lease().await.map_err(plain)?;
         let object = self.object_name(x.object);
@@ -202,13 +202,23 @@ impl<R: Host> Image<R> {
     pub(crate) async fn change_object(&self, object: u64, op: Op) -> Result<(), Errno> {
         self.renew_lease().await?;
         let request = self.0.data.borrow().request(self.object_name(object), op);
-        self.note_fence(self.rados().ask(request).await.checked().map(drop))
+        let result = self.note_fence(self.rados().ask(request).await.checked().map(drop));
+
+        // As in `confirm_write`. A discard takes ENOENT for success.
+        if !self.is_owner() && matches!(result, Ok(()) | Err(Errno::ENOENT)) {
+            self.renew_lease().await?;
+        }
+        result
     }
 
     /// Changes one object that exists afterwards.
     pub(crate) async fn write_object(&self, object: u64, change: impl FnOnce(Op) -> Op) -> Result<(), Errno> {
-        let may_be_new = self.will_exist(object..object + 1).await?;
         let op = change(Op::write());
+        if self.is_shared(object) && self.is_absent(object) && self.migration_source().is_none() {
+            return self.copy_up_and(object, &self.parents_object(object).await?, op).await;
+        }
+
+        let may_be_new = self.will_exist(object..object + 1).await?;
         if self.migration_source().is_some() && self.write_migrating(object, &op).await? {
             return Ok(());
         }
@@ -218,7 +228,7 @@ impl<R: Host> Image<R> {
             let hinted = self.hinted(false, op.clone());
             let guarded = Op { ops: [Op::write().assert_exists().ops, hinted.ops].concat(), ..hinted };
             return match self.change_object(object, guarded).await {
-                Err(Errno::ENOENT) => self.copy_up_and(object, op).await,
+                Err(Errno::ENOENT) => self.copy_up_and(object, &self.parents_object(object).await?, op).await,
                 done => done,
             };
         }
@@ -239,27 +249,31 @@ impl<R: Host> Image<R> {
 
     /// An object gets the parent's bytes, if it is not there.
     pub(crate) async fn copy_up(&self, object: u64) -> Result<(), Errno> {
-        if self.migration_source().is_some()
-            && self.write_migrating(object, &Op::write().create(false)).await?
-        {
-            return Ok(());
+        if self.migration_source().is_some() {
+            self.will_exist(object..object + 1).await?;
+            if self.write_migrating(object, &Op::write().create(false)).await? {
+                return Ok(());
+            }
         }
-        self.copy_up_and(object, Op::write()).await
+        self.copy_up_and(object, &self.parents_object(object).await?, Op::write()).await
     }
 
-    async fn copy_up_and(&self, object: u64, op: Op) -> Result<(), Errno> {
-        let pieces = self.parents_object(object).await?;
-        let mut copy = Op::write().call("rbd", "sparse_copyup", &copyup(&pieces));
+    /// The map shows the object only once the parent's bytes are at hand: librbd's flatten skips each object
+    /// that the map shows.
+    pub(crate) async fn copy_up_and(&self, object: u64, pieces: &[Piece], op: Op) -> Result<(), Errno> {
+        let mut copy = Op::write().call("rbd", "sparse_copyup", &copyup(pieces));
         // The hint comes second: it creates the object, and the copy-up skips one that exists.
         copy.ops.extend(self.hinted(false, Op::write()).ops);
 
         let header = self.header();
         if header.snaps.is_empty() || pieces.is_empty() {
+            self.will_exist(object..object + 1).await?;
             return self.change_object(object, Op { ops: [copy.ops, op.ops].concat(), ..copy }).await;
         }
 
         // The snapshots shall have the bytes, too: so they are written as if there was no snapshot yet.
         self.mark_in_snaps(object).await?;
+        self.will_exist(object..object + 1).await?;
         self.renew_lease().await?;
         let mut request = self.0.data.borrow().request(self.object_name(object), copy);
         request.snapc = SnapContext::default();
@@ -279,7 +293,7 @@ impl<R: Host> Image<R> {
             if object >= header.layout.objects(snap.info.image_size) {
                 continue;
             }
-            self.mark_in_snap(object, *id, state, None).await?;
+            self.mark_in_snap(object, *id, state, Some(object_state::NONE)).await?;
             // Since the first of them, it did not change.
             if header.has(feature::FAST_DIFF) {
                 state = object_state::CLEAN;
@@ -326,8 +340,8 @@ impl<R: Host> Image<R> {
     }
 
     async fn empty_object(&self, object: u64) -> Result<(), Errno> {
-        self.will_exist(object..object + 1).await?;
         if self.header().snaps.is_empty() {
+            self.will_exist(object..object + 1).await?;
             return self.change_object(object, Op::write().create(false).truncate(0)).await;
         }
         // Its snapshots keep what they share with the parent.

@@ -148,10 +148,11 @@ fn named_snap(call: &Call, arg_index: &mut usize) -> Result<Names, Fail> {
 /// `rbd group snap create`. (Stock says nothing when it fails.)
 pub async fn snap_create(call: &Call) -> Done {
     let names = named_snap(call, &mut 0)?;
+    let quiesce = crate::snap::quiesce(call)?;
     let pool = call.pool(&names).await?;
     let create = async || {
         let id = group::id_of(&pool, &names.image).await?;
-        group::snap_create(&pool, &id, &names.snap).await
+        group::snap_create_with(&pool, &id, &names.snap, quiesce).await
     };
     create().await.tried("rbd: failed to create group snapshot")
 }

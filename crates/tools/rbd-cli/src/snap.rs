@@ -6,7 +6,7 @@ use super::image::named;
 use super::print::{Fields, Form, Node, Progress, byte_u, say, table, truth};
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
 use rados::Pool;
-use rbd::{LocalImage, Open, group};
+use rbd::{LocalImage, Open, Quiesce, group};
 use types::rbd::{SnapNamespace, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
@@ -107,19 +107,25 @@ async fn kind(image: &LocalImage, namespace: &SnapNamespace) -> Result<(Fields, 
     })
 }
 
+/// What a new snapshot asks of the image's other clients.
+pub fn quiesce(call: &Call) -> Result<Quiesce, Fail> {
+    match (call.args.is("skip-quiesce"), call.args.is("ignore-quiesce-error")) {
+        (true, true) => Err(Fail::wrong("ignore-quiesce-error cannot be used together with skip-quiesce")),
+        (true, false) => Ok(Quiesce::Skip),
+        (false, true) => Ok(Quiesce::IgnoreErrors),
+        (false, false) => Ok(Quiesce::Required),
+    }
+}
+
 /// `rbd snap create`
 pub async fn create(call: &Call) -> Done {
     let args = &call.args;
     let (names, snap) = named_snap(call, Strict::Snap)?;
-    let skip = args.is("skip-quiesce");
-    let ignore = args.is("ignore-quiesce-error");
-    if skip && ignore {
-        return Err(Fail::wrong("ignore-quiesce-error cannot be used together with skip-quiesce"));
-    }
+    let quiesce = quiesce(call)?;
 
     call.with_image(&names, false, async |image| {
         let progress = Progress::new(args, "Creating snap");
-        progress.end(image.snap_create(&snap).await).tried("rbd: failed to create snapshot")
+        progress.end(image.snap_create_with(&snap, quiesce).await).tried("rbd: failed to create snapshot")
     })
     .await
 }

@@ -6,7 +6,7 @@ use crate::rbd::create::{in_pool, texts};
 use crate::rbd::image::Opened;
 use crate::rbd::lists::{self, Record, record};
 use crate::rbd::snap_info::{check_size, free_sized};
-use crate::rbd::snaps::{Progress, check_flags, progress};
+use crate::rbd::snaps::{Progress, progress, quiesce_of};
 use ::rados::{Errno, Local, Pool};
 use ::rbd::{directory, group};
 use std::ffi::{c_int, c_uint};
@@ -199,9 +199,11 @@ extern "C" fn rbd_group_snap_create(io: Handle<IoCtx>, name: Text, snap: Text) -
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_create2(io: Handle<IoCtx>, name: Text, snap: Text, flags: u32) -> c_int {
     answer(|| {
-        check_flags(flags)?;
+        let quiesce = quiesce_of(flags)?;
         let snap = snap.str()?.to_owned();
-        named(io, name, async move |pool, group| group::snap_create(&pool, &group, &snap).await).map(|()| 0)
+        let create =
+            async move |pool, group: String| group::snap_create_with(&pool, &group, &snap, quiesce).await;
+        named(io, name, create).map(|()| 0)
     })
 }
 

@@ -8,7 +8,7 @@ use crate::rbd::image::Opened;
 use crate::rbd::lists::{self, Record, record};
 use crate::rbd::mirror_pools::numbered;
 use crate::rbd::snap_info::{check_size, free_sized};
-use crate::rbd::snaps::check_flags;
+use crate::rbd::snaps::quiesce_of;
 use ::rados::{Errno, Local, Pool};
 use ::rbd::mirror::{ImageMode, ImageState, Info, MirrorSnap, SiteStatus, pool};
 use ::rbd::{LocalImage, directory};
@@ -213,8 +213,8 @@ both!(
     rbd_mirror_image_create_snapshot2,
     rbd_aio_mirror_image_create_snapshot,
     (flags: u32, out: Out<u64>),
-    check_flags(flags).map(|()| out),
-    async |i: LocalImage| Ok(i.mirror_snapshot().await?.0)
+    quiesce_of(flags).map(|_| out),
+    async move |i: LocalImage| Ok(i.mirror_snapshot_with(quiesce_of(flags)?).await?.0)
 );
 both!(
     rbd_mirror_image_get_info,

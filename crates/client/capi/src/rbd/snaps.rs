@@ -4,7 +4,7 @@ use crate::ffi::{Arg, Given, Handle, Out, Text, answer};
 use crate::rbd::image::Opened;
 use crate::rbd::lists::{self, record};
 use ::rados::Errno;
-use ::rbd::Snap;
+use ::rbd::{Quiesce, Snap};
 use std::ffi::{c_int, c_void};
 use types::SnapId;
 use types::rbd::protection;
@@ -80,8 +80,7 @@ extern "C" fn rbd_snap_create(image: Handle<Opened>, name: Text) -> c_int {
     named(image, name, async |i, name| i.snap_create(&name).await)
 }
 
-/// File systems on the image are asked to rest before a snapshot, unless the program does not want it. (That
-/// they cannot is an error, even if the program would not mind.)
+/// File systems on the image are asked to rest before a snapshot, unless the program does not want it.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_create2(
     image: Handle<Opened>,
@@ -91,14 +90,19 @@ extern "C" fn rbd_snap_create2(
     _arg: Arg,
 ) -> c_int {
     answer(|| {
-        check_flags(flags)?;
-        Ok(rbd_snap_create(image, name))
+        let quiesce = quiesce_of(flags)?;
+        Ok(named(image, name, async move |i, name| i.snap_create_with(&name, quiesce).await))
     })
 }
 
 /// Flags of new snapshots: not to ask file systems to rest, or not to mind when they cannot.
-pub fn check_flags(flags: u32) -> Result<(), Errno> {
-    if flags > 2 { Err(Errno::EINVAL) } else { Ok(()) }
+pub fn quiesce_of(flags: u32) -> Result<Quiesce, Errno> {
+    match flags {
+        0 => Ok(Quiesce::Required),
+        1 => Ok(Quiesce::Skip),
+        2 => Ok(Quiesce::IgnoreErrors),
+        _ => Err(Errno::EINVAL),
+    }
 }
 
 const UNPROTECT: u32 = 1;

@@ -4,15 +4,14 @@
 //! lists it, and cannot be removed under it.
 
 use crate::clone::old_parent;
-use crate::directory::{self, ignore};
+use crate::directory::ignore;
 use crate::group;
-use crate::header::{Header, Rbd, input};
-use crate::migration::pair::{Error, Pair, Side, update_key};
+use crate::header::{Header, Rbd, input, update_parent};
+use crate::migration::pair::{Error, Pair, Side};
+use crate::migration::spec::Role;
 use crate::names;
-use crate::notify::{News, tell_all};
-use crate::state::Image;
-use bytes::Bytes;
-use denc::Features;
+use crate::notify::{News, tell_until_heard};
+use crate::state::{Image, Open};
 use rados_core::{Host, Op, Pool};
 use std::collections::BTreeSet;
 use types::rbd::{Child, Parent, op_feature, protection};
@@ -46,7 +45,8 @@ pub(super) async fn move_clones<R: Host>(
         let children: BTreeSet<Child> =
             [from.children(old).await?, to.children(new).await?].into_iter().flatten().collect();
         for child in &children {
-            move_clone(child, (from, old), (to, new)).await?;
+            // It may have been removed meanwhile.
+            ignore(Errno::ENOENT, move_clone(child, (from, old), (to, new)).await)?;
         }
 
         if !children.is_empty() {
@@ -59,9 +59,34 @@ pub(super) async fn move_clones<R: Host>(
     to.reload().await
 }
 
-fn as_parent<R: Host>((image, snap): (&Image<R>, SnapId)) -> Result<Parent, Errno> {
-    let namespace = directory::namespace_name(image.pool())?;
-    Ok(Parent { pool: image.pool().id.0, namespace, image_id: image.id().into(), snap, head_overlap: None })
+/// Tells those who have a clone open, or a clone of it, that it has another parent.
+async fn tell_descendants<R: Host>(any_pool: &Pool<R>, child: &Child) -> Result<(), Errno> {
+    let mut waiting = vec![child.clone()];
+    while let Some(child) = waiting.pop() {
+        let pool = Pool { id: PoolId(child.pool), ..any_pool.in_namespace(child.namespace) };
+        let tell = async {
+            tell_until_heard(&pool, names::header(&child.image_id), &News::HeaderUpdated).await?;
+
+            let how = Open { read_only: true, ..Open::default() };
+            let image = Image::open_as(&pool, &child.image_id, String::new(), &how, true).await?;
+            let header = image.header();
+            for snap in header.snaps.keys() {
+                waiting.extend(image.children(*snap).await?);
+            }
+
+            // The target of its own migration reads through it, too.
+            if let Some(spec) = header.migration.as_ref().filter(|spec| spec.role == Role::Source) {
+                waiting.push(Child {
+                    pool: spec.pool,
+                    namespace: spec.namespace.clone(),
+                    image_id: spec.image_id.clone(),
+                });
+            }
+            image.close().await
+        };
+        ignore(Errno::ENOENT, tell.await)?;
+    }
+    Ok(())
 }
 
 async fn move_clone<R: Host>(
@@ -70,8 +95,8 @@ async fn move_clone<R: Host>(
     to: (&Image<R>, SnapId),
 ) -> Result<(), Errno> {
     let pool = Pool { id: PoolId(child.pool), nspace: child.namespace.clone().into(), ..to.0.pool().clone() };
-    let old = as_parent(from)?;
-    let new = as_parent(to)?;
+    let old = from.0.as_parent(from.1)?;
+    let new = to.0.as_parent(to.1)?;
     let header = Header::load(&pool, &child.image_id, true).await?;
     let is_v1 = header.op_features & op_feature::CLONE_CHILD == 0;
     let list = async |(image, snap): (&Image<R>, SnapId), v1_method: &str, method: &str| {
@@ -94,22 +119,17 @@ async fn move_clone<R: Host>(
         ignore(Errno::EEXIST, list(to, "add_child", "child_attach").await)?;
     }
 
-    // The method `parent_attach` would also set the overlap, and cannot keep one of 0.
-    update_key(&pool, &child.image_id, "parent", |stored| {
-        let parent: Parent = denc::from_bytes(stored).map_err(|_| Errno::EIO)?;
-        let moved =
-            denc::to_bytes(&Parent { head_overlap: parent.head_overlap, ..new.clone() }, Features::ALL);
-        let pairs = [(Bytes::from_static(b"parent"), moved)].into();
-        Ok(parent.same_spec(&old).then(|| Op::write().omap_set(&pairs)))
-    })
-    .await?;
+    let redirect = |parent: Parent| {
+        parent.same_spec(&old).then(|| Parent { head_overlap: parent.head_overlap, ..new.clone() })
+    };
+    update_parent(&pool, &child.image_id, redirect).await?;
 
     if Header::load(&pool, &child.image_id, true).await?.parent.is_some_and(|p| p.same_spec(&old)) {
         // Only its snapshots name the parent, in the format of releases before 14.
         return Err(Errno::EOPNOTSUPP);
     }
 
-    tell_all(&pool, names::header(&child.image_id), News::HeaderUpdated).await;
+    tell_descendants(&pool, child).await?;
     ignore(Errno::ENOENT, list(from, "remove_child", "child_detach").await)
 }
 

@@ -8,6 +8,7 @@ use crate::header::Header;
 use crate::migration::clones::{hand_over_clones, move_clones, move_group};
 use crate::migration::pair::{Error, NOT_MIGRATING, Pair, Side, refuse};
 use crate::migration::spec::{ABORT_AFTER_EXECUTE, ABORT_REMOVING, Role, Spec, State};
+use crate::migration::turn::in_turn;
 use crate::read::join;
 use crate::state::Image;
 use crate::stream::changed_runs;
@@ -20,9 +21,11 @@ use types::{Errno, SnapId};
 
 /// Ends a migration that was executed (EINVAL otherwise), and removes its source.
 pub async fn commit<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, u64)) -> Result<(), Error> {
-    let pair = Pair::find(pool, name).await?;
-    pair.check_supported()?;
-    let Pair { source, target, named } = &pair;
+    in_turn(async || Pair::find(pool, name).await, async |pair| remove_source(&pair, &progress).await).await
+}
+
+async fn remove_source<R: Host>(pair: &Pair<R>, progress: &impl Fn(u64, u64)) -> Result<(), Error> {
+    let Pair { source, target, named } = pair;
     if !directory::is_being_removed(&source.pool, &source.id).await? {
         match pair.spec().map(|spec| spec.state) {
             Some(State::Executed) => {}
@@ -38,7 +41,7 @@ pub async fn commit<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, 
             return refuse(Errno::ENOENT, "the target is gone. An abort brings the source back");
         }
 
-        hand_over_clones(&pair).await?;
+        hand_over_clones(pair).await?;
         if source.with_image(async |image| Ok(has_clones(image, |_| true).await?)).await? {
             return refuse(Errno::EBUSY, "the source has clones of a snapshot that the target lacks");
         }
@@ -62,13 +65,19 @@ pub async fn commit<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, 
 /// Takes a migration back, while nobody has the target open (EBUSY). The source gets the target's present
 /// bytes and size. Snapshots that were taken of the target are lost.
 pub async fn abort<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, u64)) -> Result<(), Error> {
-    let pair = match Pair::find(pool, name).await {
-        Ok(pair) => pair,
-        Err(e) => return if remove_bare_name(pool, name).await? { Ok(()) } else { Err(e) },
-    };
-    pair.check_supported()?;
+    if let Err(e) = Pair::find(pool, name).await {
+        return if remove_bare_name(pool, name).await? { Ok(()) } else { Err(e) };
+    }
 
-    let Pair { source, target, .. } = &pair;
+    let step = async |pair| {
+        check_not_committed(&pair).await?;
+        take_back(&pair, &progress).await
+    };
+    in_turn(async || Pair::find(pool, name).await, step).await
+}
+
+async fn check_not_committed<R: Host>(pair: &Pair<R>) -> Result<(), Error> {
+    let Pair { source, target, .. } = pair;
     let is_executed = |side: &Side<R>| side.spec.as_ref().is_some_and(|s| s.state == State::Executed);
     let is_committed = match (&source.spec, &target.spec) {
         (None, Some(spec)) => spec.description != ABORT_REMOVING,
@@ -80,8 +89,7 @@ pub async fn abort<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, u
     if is_committed || directory::is_being_removed(&source.pool, &source.id).await? {
         return refuse(Errno::EINVAL, "a commit has begun. Repeat it");
     }
-
-    take_back(&pair, &progress).await
+    Ok(())
 }
 
 /// Removes the name of a target whose abort came as far as the header. False when this name is none such.
@@ -146,7 +154,9 @@ async fn empty_target<R: Host>(
         if is_usable {
             let description = if spec.is_pending() { "" } else { ABORT_AFTER_EXECUTE };
             pair.target.set_state(State::Aborting, description).await?;
-            pair.target.announce().await;
+
+            // A client may have opened it since, and must end its writes.
+            target.announce_to_all().await?;
         }
 
         pair.source.set_state(State::Aborting, "").await?;
@@ -156,6 +166,9 @@ async fn empty_target<R: Host>(
         }
 
         move_clones(target, source, spec.snaps.iter().map(|(from, to)| (*to, *from))).await?;
+        if has_clones(target, |_| true).await? {
+            return refuse(Errno::EBUSY, "the target has got a new clone. Flatten it");
+        }
         move_group(&pair.target, &pair.source).await?;
         pair.target.set_state(State::Aborting, ABORT_REMOVING).await?;
         target.reload().await?;
@@ -233,6 +246,7 @@ async fn revert_range<R: Host>(
 /// True when one of the chosen snapshots has a clone.
 async fn has_clones<R: Host>(image: &Image<R>, chosen: impl Fn(SnapId) -> bool) -> Result<bool, Errno> {
     for snap in image.snaps().await?.iter().filter(|snap| chosen(snap.info.id)) {
+        image.detach_former_clones(snap.info.id, image.children(snap.info.id).await?).await?;
         if !image.children(snap.info.id).await?.is_empty() {
             return Ok(true);
         }
@@ -287,7 +301,9 @@ pub(super) async fn remove_header<R: Host>(target: &Side<R>) -> Result<(), Errno
 /// Moves the source to the trash, unless it is there: its name may be the target's by now.
 pub(super) async fn trash_source<R: Host>(source: &Side<R>) -> Result<(), Errno> {
     match directory::trash_entry(&source.pool, &source.id).await {
-        Ok(entry) if entry.state != directory::state::MOVING => return Ok(()),
+        Ok(entry) if entry.source == TRASHED_BY_MIGRATION && entry.state != directory::state::MOVING => {
+            return Ok(());
+        }
         Ok(_) | Err(Errno::ENOENT) => {}
         Err(e) => return Err(e),
     }

@@ -6,8 +6,9 @@
 use crate::migration::clones::hand_over_clones;
 use crate::migration::pair::{Error, NOT_MIGRATING, Pair, refuse};
 use crate::migration::spec::State;
-use crate::notify::{NOTIFY, News, RequestId, Work, read_response};
-use crate::state::{Image, Request};
+use crate::migration::turn::in_turn;
+use crate::notify::{ERESTART, Work};
+use crate::state::Image;
 use crate::sync::{AT_ONCE, Signal, each, within};
 use rados_core::{Host, Pool};
 use std::cell::Cell;
@@ -15,10 +16,6 @@ use std::time::Duration;
 use types::Errno;
 use types::rbd::feature;
 
-/// The lock went to another client, which has to go on.
-const ERESTART: i32 = 85;
-/// A silent owner of the lock is asked again after this (`rbd_request_timed_out_seconds`).
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Lets the next owner get the lock.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -36,7 +33,12 @@ pub async fn execute<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64,
         None => return refuse(Errno::EINVAL, NOT_MIGRATING),
     }
 
-    hand_over_clones(&pair).await?;
+    let hand_over = async |pair: Pair<R>| match pair.spec().map(|spec| spec.state) {
+        Some(State::Prepared | State::Executing) => hand_over_clones(&pair).await,
+        _ => Ok(()),
+    };
+    in_turn(async || Pair::find(pool, name).await, hand_over).await?;
+
     let set_state = async |state: State, description: &str| {
         pair.source.set_state(state, description).await?;
         pair.target.set_state(state, description).await
@@ -84,7 +86,7 @@ impl<R: Host> Image<R> {
                 Ok(()) => self.pull_all(progress).await,
                 // (EBUSY tells a lock by hand, whose holder takes no requests.)
                 Err(Errno::EROFS) if self.owner().await != Err(Errno::EBUSY) => {
-                    self.request_migrate(progress).await
+                    self.ask_owner(Work::Migrate, progress).await
                 }
                 Err(e) => Err(e),
             };
@@ -119,49 +121,5 @@ impl<R: Host> Image<R> {
             Ok(())
         };
         each(AT_ONCE, 0..all, &work).await
-    }
-
-    /// Asks the lock's owner to do that, and waits for its result.
-    async fn request_migrate(&self, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
-        let owner = &self.0.owner;
-        let restart = Errno::new(ERESTART);
-        let id = RequestId { client: self.client_id(), request: self.rados().random() };
-        let releases = owner.releases.get();
-        let mut last = Request { id, progress: (0, 0), result: None };
-        owner.request.set(Some(last));
-
-        loop {
-            // An owner takes a request once, however often it comes.
-            let request = News::Work(Some(id), Work::Migrate).write();
-            let (_, replies) = self.pool().notify(self.header_name(), request, NOTIFY).await;
-            let mut result = match replies.replies.values().find_map(read_response) {
-                Some(Ok(())) => None,
-                Some(Err(e)) => Some(Err(e)),
-                None => Some(Err(restart)),
-            };
-
-            while result.is_none() {
-                let poll = || match owner.request.get().filter(|request| *request != last) {
-                    None if owner.releases.get() != releases => Some(None),
-                    update => update.map(Some),
-                };
-                match within(self.rados().sleep(REQUEST_TIMEOUT), self.0.changed.until(poll)).await {
-                    Some(Some(request)) => {
-                        last = request;
-                        progress(last.progress.0, last.progress.1);
-                        result = last.result.map(|r| if r < 0 { Err(Errno::new(-r)) } else { Ok(()) });
-                    }
-                    Some(None) => result = Some(Err(restart)),
-                    None => break,
-                }
-            }
-
-            match result {
-                // (So librbd answers while its lock changes hands.)
-                Some(Err(Errno::EROFS | Errno::EAGAIN)) => return Err(restart),
-                Some(result) => return result,
-                None => {}
-            }
-        }
     }
 }

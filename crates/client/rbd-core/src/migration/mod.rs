@@ -17,6 +17,7 @@ mod prepare;
 mod pull;
 mod read;
 pub(crate) mod spec;
+mod turn;
 
 pub use crate::error::Error;
 pub use end::{abort, commit};

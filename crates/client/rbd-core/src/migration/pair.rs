@@ -2,14 +2,12 @@
 
 use crate::directory::{self, TRASHED_BY_MIGRATION, ignore};
 pub(super) use crate::error::{Error, refuse};
-use crate::header::Rbd;
+use crate::header::{Rbd, update_key};
 use crate::migration::spec::{Role, Spec, State};
 use crate::names;
 use crate::notify::{News, tell_all};
 use crate::state::Image;
 use bytes::Bytes;
-use rados_core::op::{self, Cmp};
-use rados_core::pool::key_set;
 use rados_core::{Host, Op, Pool};
 use types::Errno;
 
@@ -188,16 +186,25 @@ impl<R: Host> Side<R> {
             return Ok(());
         }
 
-        let removed = self.pool.operate(self.header(), Op::write().rbd("migration_remove", |_| {})).await;
-        ignore(Errno::ENOENT, removed.map(drop))?;
+        let remove = |stored: &Bytes| {
+            Ok(self.own_record(stored)?.map(|_| Op::write().rbd("migration_remove", |_| {})))
+        };
+        ignore(Errno::ENOENT, update_key(&self.pool, &self.id, "migration", remove).await)?;
         self.announce().await;
         Ok(())
+    }
+
+    /// The stored record, unless it is that of a later migration.
+    fn own_record(&self, stored: &Bytes) -> Result<Option<Spec>, Errno> {
+        let stored: Spec = denc::from_bytes(stored).map_err(|_| Errno::EIO)?;
+        let is_own = self.spec.as_ref().is_some_and(|spec| spec.image_id == stored.image_id);
+        Ok(is_own.then_some(stored))
     }
 
     /// Moves the state on. It never goes back, whoever else is at work: EBUSY once an abort has begun.
     pub async fn set_state(&self, state: State, description: &str) -> Result<(), Errno> {
         update_key(&self.pool, &self.id, "migration", |stored| {
-            let present = denc::from_bytes::<Spec>(stored).map_err(|_| Errno::EIO)?.state;
+            let present = self.own_record(stored)?.ok_or(Errno::EBUSY)?.state;
             if present == State::Aborting && state != State::Aborting {
                 return Err(Errno::EBUSY);
             }
@@ -215,25 +222,5 @@ impl<R: Host> Side<R> {
     /// Tells those who have the image open that its header changed.
     pub async fn announce(&self) {
         tell_all(&self.pool, self.header(), News::HeaderUpdated).await;
-    }
-}
-
-/// Changes a header according to the value of one key, if that is still the same then. Nothing happens
-/// without the key.
-pub(super) async fn update_key<R: Host>(
-    pool: &Pool<R>,
-    id: &str,
-    key: &str,
-    change: impl Fn(&Bytes) -> Result<Option<Op>, Errno>,
-) -> Result<(), Errno> {
-    loop {
-        let found = pool.operate(names::header(id), Op::read().omap_get_by_keys(&key_set([key]))).await?;
-        let Some((_, stored)) = op::pairs(&found.output(0))?.into_iter().next() else { return Ok(()) };
-        let Some(op) = change(&stored)? else { return Ok(()) };
-        let same = Op::write().cmp_omap(key.as_bytes(), Cmp::Eq, &stored);
-        match pool.operate(names::header(id), Op { ops: [same.ops, op.ops].concat(), ..op }).await {
-            Err(Errno::ECANCELED) => {}
-            done => return done.map(drop),
-        }
     }
 }

@@ -9,6 +9,7 @@ use crate::migration::clones::{hand_over_clones, move_group};
 use crate::migration::end::{remove_content, remove_header, take_back, trash_source};
 use crate::migration::pair::{Error, MIRRORED, Pair, Side, refuse};
 use crate::migration::spec::{Role, Spec, State};
+use crate::migration::turn::in_turn;
 use crate::state::Image;
 use rados_core::{Host, Pool};
 use std::collections::BTreeMap;
@@ -45,9 +46,17 @@ pub async fn prepare<R: Host>(
     flatten: bool,
 ) -> Result<(), Error> {
     let to_name = if to_name.is_empty() { name } else { to_name };
-    let mut pair = find_source(pool, name).await?;
-    pair.check_supported()?;
+    let step = async |pair| prepare_pair(pair, (pool, name), (to, to_name), how, flatten).await;
+    in_turn(async || find_source(pool, name).await, step).await
+}
 
+async fn prepare_pair<R: Host>(
+    mut pair: Pair<R>,
+    (pool, name): (&Pool<R>, &str),
+    (to, to_name): (&Pool<R>, &str),
+    how: &Create,
+    flatten: bool,
+) -> Result<(), Error> {
     let is_at = |side: &Side<R>, pool: &Pool<R>, name: &str| {
         (side.pool.id, &side.pool.nspace, side.name.as_str()) == (pool.id, &pool.nspace, name)
     };
@@ -124,8 +133,13 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
         check_source(&image, &target.pool, how, flatten).await?;
         source.set_spec(spec).await?;
 
-        // Somebody may have opened it since.
-        let unused = source.check_unused(1).await;
+        // Somebody may have opened it since, or changed it.
+        let unused = async {
+            source.check_unused(1).await?;
+            image.reload().await?;
+            check_source(&image, &target.pool, how, flatten).await
+        };
+        let unused = unused.await;
         if unused.is_err() {
             source.remove_spec().await?;
         }

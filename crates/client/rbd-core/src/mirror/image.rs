@@ -9,11 +9,11 @@ use super::{resync, trash};
 use crate::directory::ignore;
 use crate::error::{Error, refuse};
 use crate::header::{Header, Rbd};
-use crate::lock::{blocklist_name, shut_out};
 use crate::notify::{News, tell_all};
+use crate::quiesce::Quiesce;
 use crate::state::{Access, Image, Open};
 use crate::{metadata, names};
-use rados_core::{Host, Op, Pool};
+use rados_core::{Host, Op, Pool, fence};
 use std::time::Duration;
 use types::rbd::mirror::{ImageMode, ImageState, Mirror, PoolMode, SnapState};
 use types::rbd::{MirrorNamespace, SnapNamespace, feature};
@@ -98,7 +98,7 @@ impl<R: Host> Image<R> {
     /// Closes the image to writers, or opens it. A request for a resync ends here.
     pub(super) async fn change_side(&self, is_copy: bool) -> Result<(), Errno> {
         resync::cancel(self.pool(), self.id()).await?;
-        self.pool().operate(self.header_name(), set_non_primary(self.guarded(), is_copy)).await.map(drop)
+        self.change_metadata(self.header_name(), set_non_primary(self.guarded(), is_copy)).await
     }
 
     /// Reads the header anew, since a read-only image hears of no change.
@@ -143,6 +143,12 @@ impl<R: Host> Image<R> {
         if !MirrorSnap::read(id, namespace).is_some_and(|snap| snap.is_original()) {
             return Ok(());
         }
+
+        // A daemon copies it as soon as it is complete. A write that reached it later would never be copied.
+        if self.writes_unlocked() {
+            self.announce_to_all().await?;
+        }
+
         self.reload().await?;
         self.present_settings().await?.store(self, id).await?;
         self.pool().operate(self.header_name(), self.completion(id, 0)).await.map(drop)
@@ -207,7 +213,8 @@ impl<R: Host> Image<R> {
 
         let mirror =
             Mirror { global_id: pool::new_uuid(self.rados()), mode: mode as u8, ..Mirror::default() };
-        self.quiesced(async || self.take_original(&mirror, SnapState::Primary).await).await?;
+        self.quiesced(Quiesce::Required, async || self.take_original(&mirror, SnapState::Primary).await)
+            .await?;
         Ok(pool::set_image(pool, self.id(), &mirror, ImageState::Enabled).await?)
     }
 
@@ -242,6 +249,11 @@ impl<R: Host> Image<R> {
 
     /// Takes a snapshot for the peers to copy, and gives its id.
     pub async fn mirror_snapshot(&self) -> Result<SnapId, Error> {
+        self.mirror_snapshot_with(Quiesce::Required).await
+    }
+
+    /// The same, with a choice of what the image's other clients are asked.
+    pub async fn mirror_snapshot_with(&self, quiesce: Quiesce) -> Result<SnapId, Error> {
         let mirror = self.enabled_mirror().await?;
         if !self.is_primary() {
             return refuse(Errno::EINVAL, "the image is not primary");
@@ -249,7 +261,7 @@ impl<R: Host> Image<R> {
             return refuse(Errno::EINVAL, "the pool has no peer that copies from it");
         }
 
-        let take = || self.quiesced(async || self.take_original(&mirror, SnapState::Primary).await);
+        let take = || self.quiesced(quiesce, async || self.take_original(&mirror, SnapState::Primary).await);
         let mut taken = take().await;
         // Snapshots that the peers have released may be what fills the image's limit.
         if taken == Err(Errno::EDQUOT)
@@ -278,11 +290,11 @@ impl<R: Host> Image<R> {
         let demote = async || {
             self.change_side(true).await?;
             // Writers must know it before they get the lock again.
-            self.tell_update().await;
+            self.announce_to_writers().await?;
             self.take_original(&mirror, SnapState::PrimaryDemoted).await
         };
 
-        let id = self.quiesced(demote).await?;
+        let id = self.quiesced(Quiesce::Required, demote).await?;
         self.prune_originals(id).await?;
         pool::announce_image(self.pool(), self.id(), &mirror, ImageState::Enabled).await;
         Ok(())
@@ -374,7 +386,8 @@ impl<R: Host> Image<R> {
             }
 
             for watcher in watchers {
-                shut_out(self.rados(), &blocklist_name(&watcher.addr), 0).await?;
+                fence::raise_or_renew(self.rados(), &fence::entry_name(&watcher.addr), fence::DAEMON_TERM)
+                    .await?;
             }
         }
 

@@ -43,6 +43,7 @@ struct Inner {
     options: RefCell<BTreeMap<String, String>>,
     /// Changes of data are answered when nothing else is asked.
     is_slow: Cell<bool>,
+    watches: RefCell<Vec<WatchSender>>,
 }
 
 /// A cluster in memory. Cloning clones the client's handle.
@@ -70,6 +71,7 @@ impl FakeCluster {
             time: Cell::new(Utime::from_secs(1000)),
             options: RefCell::default(),
             is_slow: Cell::new(false),
+            watches: RefCell::default(),
         }))
     }
 
@@ -130,6 +132,15 @@ impl FakeCluster {
     /// Moves this client's clock forward.
     pub fn advance(&self, seconds: u32) {
         self.0.time.set(self.0.time.get() + Duration::from_secs(seconds.into()));
+    }
+
+    /// All open images of this client hear this. Their own notifies reach nobody.
+    pub async fn deliver(&self, news: rbd_core::notify::News) {
+        for watch in self.0.watches.borrow().iter() {
+            watch.send(rados_core::WatchEvent::Notified { notify: 1, by: 1, payload: news.write() });
+        }
+        // Their tasks run while a request is under way.
+        let _ = self.pool().stat("any").await;
     }
 
     /// Sets an option of the client.
@@ -287,7 +298,9 @@ impl Rados for FakeCluster {
     async fn await_map(&self, _: Option<Epoch>) {}
 
     async fn watch(&self, _: Object, _: Duration) -> Result<Watched, types::Errno> {
-        Ok(WatchSender::default().watched(AskId(1)))
+        let events = WatchSender::default();
+        self.0.watches.borrow_mut().push(events.clone());
+        Ok(events.watched(AskId(1)))
     }
 
     fn forget(&self, _: AskId) {}

@@ -230,10 +230,10 @@ fn a_refresh_waits_for_one_that_is_under_way() {
     let pool = cluster.pool();
     cluster.run(async {
         directory::create(&pool, "i", SIZE, &Create { features: 1, ..Create::default() }).await.unwrap();
-        // (Its first request reads the header again.)
         let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
         let other = Image::open(&pool, "i", &Open::default()).await.unwrap();
         other.resize(2 * SIZE, false, |_, _| ()).await.unwrap();
+        cluster.deliver(rbd_core::notify::News::HeaderUpdated).await;
         let size = async || image.refresh().await.map(|()| image.size());
         let sizes = rbd_core::sync::all(vec![Box::pin(size()), Box::pin(size())]).await;
         assert_eq!(sizes, [Ok(2 * SIZE); 2]);

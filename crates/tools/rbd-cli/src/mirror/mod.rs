@@ -33,8 +33,9 @@ pub async fn run(call: &Call) -> Done {
         }
         "image snapshot" => {
             let names = Names::read(&call.args, IMAGE, &mut 0, Snap::None, Strict::No)?;
+            let quiesce = crate::snap::quiesce(call)?;
             let take = async |i: &LocalImage| {
-                i.mirror_snapshot().await.map_err(explain("rbd: error creating snapshot"))
+                i.mirror_snapshot_with(quiesce).await.map_err(explain("rbd: error creating snapshot"))
             };
             say(&format!("Snapshot ID: {}", call.with_image(&names, false, take).await?.0))
         }
