@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::handle::{Handle, read_snapshot};
 use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model, ORDER, SnapshotModel};
+use crate::monitor::SITES;
 use crate::register::Underway;
 use crate::world::World;
 use rbd_core::directory::DEFAULT_FEATURES;
@@ -80,10 +81,14 @@ impl Handle {
     pub async fn create_snapshot(&self, all: &Model) -> Result<String, Errno> {
         let name = format!("s{}", all.next_number());
         let start = self.world().now.get();
+        self.model.unfinished_snapshots.borrow_mut().insert(name.clone(), start);
 
         self.image.snap_create(&name).await?;
         self.world().trace(|| format!("  {} has made {name}", self.client));
-        self.model.add_snapshot(name.clone(), None, start..=self.world().now.get());
+        self.model.unfinished_snapshots.borrow_mut().remove(&name);
+
+        let snapshot = self.model.add_snapshot(name.clone(), None, start..=self.world().now.get());
+        snapshot.may_be_of_target.set(self.image.header().migration.is_some());
         Ok(name)
     }
 
@@ -116,7 +121,7 @@ impl Handle {
     }
 
     pub async fn read_snapshot(&self) -> Result<(), Errno> {
-        read_snapshot(&self.client, &self.model, &*self.draw_snapshot()?).await
+        read_snapshot(self.image.pool(), &self.model, &*self.draw_snapshot()?).await
     }
 
     pub async fn rollback(&self) -> Result<(), Errno> {
@@ -134,16 +139,19 @@ impl Handle {
             return Err(Errno::EDQUOT);
         }
 
-        let pool = self.client.pool();
+        let pool = self.image.pool();
         let name = format!("i{}", all.next_number());
         let how = draw_create(self.world());
         let content = snapshot.content.borrow().clone();
-        self.image.clone_to(&snapshot.name, &pool, &name, &how, format).await?;
-
-        let id = directory::id_of(&pool, &name).await?;
-        self.world().trace(|| format!("  {} has made {name} with id {id}", self.client));
         let has_lock = how.features & feature::EXCLUSIVE_LOCK != 0;
-        all.images.borrow_mut().push(ImageModel::new(name, id, has_lock, content));
+        let clone = ImageModel::new(name.clone(), pool.id, has_lock, content);
+
+        all.unfinished_clones.borrow_mut().push(clone.clone());
+        self.image.clone_to(&snapshot.name, pool, &name, &how, format).await?;
+        all.unfinished_clones.borrow_mut().retain(|other| other.name != name);
+
+        self.world().trace(|| format!("  {} has made {name}", self.client));
+        all.images.borrow_mut().push(clone);
         Ok(())
     }
 
@@ -165,7 +173,7 @@ impl Handle {
 
 pub(crate) async fn remove_image(client: &Client, image: &ImageModel) -> Result<(), Errno> {
     image.removals.set(image.removals.get() + 1);
-    let result = directory::remove(&client.pool(), &image.name, |_, _| ()).await;
+    let result = directory::remove(&client.pool(image.site.get()), &image.name, |_, _| ()).await;
 
     if matches!(result, Err(Errno::EBUSY | Errno::ENOTEMPTY | Errno::EMLINK | Errno::ENOENT)) {
         image.removals.set(image.removals.get() - 1);
@@ -174,8 +182,10 @@ pub(crate) async fn remove_image(client: &Client, image: &ImageModel) -> Result<
 }
 
 pub(crate) async fn trash_and_restore(client: &Client, image: &ImageModel) -> Result<(), Errno> {
-    directory::trash_move(&client.pool(), &image.name, Duration::ZERO).await?;
-    directory::trash_restore(&client.pool(), &image.id, "").await
+    let pool = client.pool(image.site.get());
+    let id = directory::id_of(&pool, &image.name).await?;
+    directory::trash_move(&pool, &image.name, Duration::ZERO).await?;
+    directory::trash_restore(&pool, &id, "").await
 }
 
 pub(crate) async fn snapshot_group(client: &Client, all: &Model) -> Result<(), Errno> {
@@ -183,12 +193,20 @@ pub(crate) async fn snapshot_group(client: &Client, all: &Model) -> Result<(), E
     let name = format!("g{}", all.next_number());
     let start = client.world().now.get();
 
-    group::snap_create(&client.pool(), &id, &name).await?;
+    group::snap_create(&client.pool(SITES[0]), &id, &name).await?;
     let taken = start..=client.world().now.get();
 
-    for part in group::snap_named(&client.pool(), &id, &name).await?.parts {
-        let image = members.iter().find(|image| image.id == part.id).expect("only members have a part");
-        image.add_snapshot(name.clone(), Some(part.snap), taken.clone());
+    // A migration gives a member another id.
+    let mut parts = Vec::new();
+    for part in group::snap_named(&client.pool(SITES[0]), &id, &name).await?.parts {
+        parts.push((directory::name_of(&client.pool(SITES[0]), &part.id).await?, part.snap));
+    }
+
+    for image in members {
+        match parts.iter().find(|(member, _)| *member == image.name) {
+            Some((_, snap)) => drop(image.add_snapshot(name.clone(), Some(*snap), taken.clone())),
+            None => client.world().fail(format!("the group's snapshot {name} lacks {}", image.name)),
+        }
     }
     Ok(())
 }
@@ -206,7 +224,7 @@ async fn draw_group_snapshot(
         let part = image.snapshots.borrow().iter().find(|snapshot| snapshot.name == name).cloned();
         parts.push((image, part.expect("each member has a part")));
     }
-    Ok((group::snap_named(&client.pool(), &id, &name).await?, parts))
+    Ok((group::snap_named(&client.pool(SITES[0]), &id, &name).await?, parts))
 }
 
 pub(crate) async fn roll_group_back(client: &Client, all: &Model) -> Result<(), Errno> {
@@ -214,7 +232,7 @@ pub(crate) async fn roll_group_back(client: &Client, all: &Model) -> Result<(), 
     let rollbacks: Vec<Rollback> =
         parts.iter().map(|(image, part)| Rollback::begin(client.world(), image, part)).collect();
 
-    let result = group::snap_rollback(&client.pool(), &snapshot, |_, _| ()).await;
+    let result = group::snap_rollback(&client.pool(SITES[0]), &snapshot, |_, _| ()).await;
     for (rollback, (image, _)) in rollbacks.into_iter().zip(&parts) {
         rollback.end(image, result);
     }
@@ -226,5 +244,5 @@ pub(crate) async fn remove_group_snapshot(client: &Client, all: &Model) -> Resul
     parts.iter().for_each(|(_, part)| part.may_be_gone.set(true));
 
     let id = all.group.borrow().0.clone();
-    group::snap_remove(&client.pool(), &id, &snapshot).await
+    group::snap_remove(&client.pool(SITES[0]), &id, &snapshot).await
 }

@@ -22,7 +22,6 @@ use std::time::Duration;
 use types::osdmap::OsdMap;
 use types::{AddrType, EntityAddr, EntityName, Epoch, Errno, PoolId, Utime};
 
-const POOL: PoolId = PoolId(1);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) enum Request {
@@ -40,7 +39,6 @@ pub(crate) enum Delivery {
 struct Process {
     world: Rc<World>,
     global_id: u64,
-    map: Arc<OsdMap>,
     tasks: Tasks,
     fault: Cell<Option<Fault>>,
     /// Sessions with the OSD that have ended.
@@ -73,11 +71,9 @@ impl Client {
     where
         F: Future<Output = ()> + 'static,
     {
-        let pools = Arc::new([(POOL, Arc::default())].into());
         let client = Client(Rc::new(Process {
             world: world.clone(),
             global_id,
-            map: Arc::new(OsdMap { pools, ..OsdMap::default() }),
             tasks: Tasks::default(),
             fault: Cell::new(None),
             closed_sessions: Cell::new(0),
@@ -101,8 +97,8 @@ impl Client {
         &self.0.world
     }
 
-    pub fn pool(&self) -> Pool<Client> {
-        Pool::new(self.clone(), POOL)
+    pub fn pool(&self, site: PoolId) -> Pool<Client> {
+        Pool::new(self.clone(), site)
     }
 
     pub fn name(&self) -> EntityName {
@@ -367,7 +363,7 @@ impl Rados for Client {
     }
 
     fn map(&self) -> Arc<OsdMap> {
-        self.0.map.clone()
+        self.world().monitor.borrow().map.clone()
     }
 
     // The only OSD shares the monitor's state, so no map can be late.

@@ -5,12 +5,12 @@ use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model, SnapshotModel, block_of
 use crate::register::Underway;
 use crate::world::World;
 use bytes::Bytes;
+use rados_core::Pool;
 use rbd_core::sync::Slot;
-use rbd_core::{Header, Image, Open, read};
+use rbd_core::{Image, Open, read};
 use std::ops::Range;
 use std::rc::Rc;
 use types::Errno;
-use types::rbd::snap_ns;
 
 pub(crate) struct Handle {
     pub client: Client,
@@ -25,8 +25,12 @@ pub(crate) struct Handle {
 
 impl Handle {
     pub async fn open(client: &Client, model: &Rc<ImageModel>, has_cache: bool) -> Result<Handle, Errno> {
-        let image =
-            Image::open(&client.pool(), &model.name, &Open { cache: has_cache, ..Open::default() }).await?;
+        let image = Image::open(
+            &client.pool(model.site.get()),
+            &model.name,
+            &Open { cache: has_cache, ..Open::default() },
+        )
+        .await?;
         let client = client.clone();
         Ok(Handle { client, image, model: model.clone(), has_cache, unflushed: Vec::new(), is_fenced: false })
     }
@@ -120,7 +124,10 @@ impl Handle {
         });
         let bytes = slot.take().await?;
 
-        if self.model.removals.get() == 0
+        let is_primary =
+            self.image.pool().id == self.model.site.get() && self.model.primary_since.get() <= start;
+        if is_primary
+            && self.model.removals.get() == 0
             && let Err(violation) = self.model.check(&(start..=self.world().now.get()), blocks.start, &bytes)
         {
             self.world().fail(violation);
@@ -129,27 +136,30 @@ impl Handle {
     }
 }
 
+pub(crate) async fn read_head(pool: &Pool<Client>, name: &str) -> Result<Bytes, Errno> {
+    let image = Image::open(pool, name, &Open { read_only: true, ..Open::default() }).await?;
+    let read = image.read(0, BLOCKS_MAX * BLOCK).await;
+    image.close().await.and(read)
+}
+
 /// Reads a whole snapshot as a backup does, and judges it.
 pub(crate) async fn read_snapshot(
-    client: &Client,
+    pool: &Pool<Client>,
     model: &ImageModel,
     snapshot: &SnapshotModel,
 ) -> Result<(), Errno> {
+    let client = &pool.rados;
     let start = client.world().now.get();
     let snap = snapshot.id.is_none().then(|| snapshot.name.clone());
     let how = Open { snap, snap_id: snapshot.id, ..Open::default() };
 
-    let image = Image::open_id(&client.pool(), &model.id, &how).await?;
-    let bytes: Bytes = image.read(0, BLOCKS_MAX * BLOCK).await?;
+    let image = Image::open(pool, &model.name, &how).await?;
+    let read = image.read(0, BLOCKS_MAX * BLOCK).await;
 
-    // The OSDs give zeros for a removed snapshot, so its reader must check afterwards that it remains.
-    let header = Header::load(image.pool(), image.id(), true).await?;
-    if header.snap(image.snap())?.info.namespace.kind == snap_ns::TRASH {
-        return Err(Errno::ENOENT);
-    }
-
-    if let Err(violation) = snapshot.check(model, start, &bytes) {
+    if let Ok(bytes) = &read
+        && let Err(violation) = snapshot.check(model, start, bytes)
+    {
         client.world().fail(violation);
     }
-    image.close().await
+    image.close().await.and(read.map(drop))
 }

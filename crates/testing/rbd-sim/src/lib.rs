@@ -10,6 +10,8 @@ mod client;
 mod clock;
 mod faults;
 mod handle;
+mod migration;
+mod mirroring;
 mod model;
 mod monitor;
 mod osd;

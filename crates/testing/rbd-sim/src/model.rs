@@ -3,9 +3,10 @@
 use crate::register::{Change, Register, Stamps};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::rc::Rc;
-use types::SnapId;
+use types::{PoolId, SnapId};
 
 pub(crate) const BLOCK: u64 = 4096;
 /// Objects have two blocks.
@@ -29,17 +30,24 @@ pub(crate) fn stamps_in(bytes: &Bytes) -> Vec<u64> {
 
 pub(crate) struct ImageModel {
     pub name: String,
-    pub id: String,
+    pub site: Cell<PoolId>,
+    /// Since when that site is known to be primary. During a handover it is `u64::MAX`.
+    pub primary_since: Cell<u64>,
     pub blocks: RefCell<Vec<Register>>,
     pub snapshots: RefCell<Vec<Rc<SnapshotModel>>>,
+    /// Those whose creation is under way or has failed, and when it began.
+    pub unfinished_snapshots: RefCell<BTreeMap<String, u64>>,
     /// It has had the exclusive lock all its life, so a shrinking leaves no other client's write behind.
     pub is_always_locked: Cell<bool>,
     /// Removals that were begun and not refused. While there are any, the image may lack its data.
     pub removals: Cell<u32>,
+    pub has_migrated: Cell<bool>,
+    /// Somebody has begun to abort one of its migrations.
+    pub was_aborted: Cell<bool>,
 }
 
 impl ImageModel {
-    pub fn new(name: String, id: String, has_lock: bool, content: Vec<Stamps>) -> Rc<ImageModel> {
+    pub fn new(name: String, site: PoolId, has_lock: bool, content: Vec<Stamps>) -> Rc<ImageModel> {
         let initial = Change::initial();
         let mut blocks = Vec::new();
         for stamps in content {
@@ -50,11 +58,15 @@ impl ImageModel {
 
         Rc::new(ImageModel {
             name,
-            id,
+            site: Cell::new(site),
+            primary_since: Cell::new(0),
             blocks: RefCell::new(blocks),
             snapshots: RefCell::default(),
+            unfinished_snapshots: RefCell::default(),
             is_always_locked: Cell::new(has_lock),
             removals: Cell::new(0),
+            has_migrated: Cell::new(false),
+            was_aborted: Cell::new(false),
         })
     }
 
@@ -78,12 +90,30 @@ impl ImageModel {
         Ok(())
     }
 
-    /// Notes a snapshot whose creation has succeeded in this time.
-    pub fn add_snapshot(self: &Rc<Self>, name: String, id: Option<SnapId>, taken: RangeInclusive<u64>) {
+    /// Notes a snapshot that was taken in this time.
+    pub fn add_snapshot(
+        &self,
+        name: String,
+        id: Option<SnapId>,
+        taken: RangeInclusive<u64>,
+    ) -> Rc<SnapshotModel> {
         let content = self.blocks.borrow().iter().map(|register| register.allowed(&taken)).collect();
-        let snapshot =
-            SnapshotModel { name, id, taken, content: RefCell::new(content), may_be_gone: Cell::new(false) };
-        self.snapshots.borrow_mut().push(Rc::new(snapshot));
+        let snapshot = Rc::new(SnapshotModel {
+            name,
+            id,
+            taken,
+            content: RefCell::new(content),
+            may_be_gone: Cell::new(false),
+            may_be_of_target: Cell::new(self.has_migrated.get()),
+        });
+
+        self.snapshots.borrow_mut().push(snapshot.clone());
+        snapshot
+    }
+
+    pub fn may_lack(&self, snapshot: &SnapshotModel) -> bool {
+        let is_aborted = snapshot.may_be_of_target.get() && self.was_aborted.get();
+        snapshot.may_be_gone.get() || is_aborted || self.removals.get() > 0
     }
 }
 
@@ -95,6 +125,8 @@ pub(crate) struct SnapshotModel {
     pub content: RefCell<Vec<Stamps>>,
     /// Somebody has begun to remove it.
     pub may_be_gone: Cell<bool>,
+    /// The abort of a migration removes the snapshots that were taken of its target.
+    pub may_be_of_target: Cell<bool>,
 }
 
 impl SnapshotModel {
@@ -116,10 +148,12 @@ impl SnapshotModel {
     }
 }
 
-/// All images whose creation has succeeded.
+/// All images of a run.
 #[derive(Default)]
 pub(crate) struct Model {
     pub images: RefCell<Vec<Rc<ImageModel>>>,
+    /// Clones whose making is under way, or has failed.
+    pub unfinished_clones: RefCell<Vec<Rc<ImageModel>>>,
     /// The id of the group, and its images.
     pub group: RefCell<(String, Vec<Rc<ImageModel>>)>,
     last_number: Cell<u64>,

@@ -3,9 +3,15 @@
 use crate::clock::{MS, SECOND};
 use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
-use types::SnapId;
+use std::sync::Arc;
+use types::osdmap::OsdMap;
+use types::{PoolId, SnapId};
+
+/// Each site of a mirrored image is a pool.
+pub(crate) const SITES: [PoolId; 2] = [PoolId(1), PoolId(2)];
 
 pub(crate) struct Monitor {
+    pub map: Arc<OsdMap>,
     pub last_snap: u64,
     pub removed_snaps: BTreeSet<SnapId>,
     /// The end of each address's last entry. Those that have ended stay.
@@ -17,7 +23,9 @@ pub(crate) struct Monitor {
 
 impl Monitor {
     pub fn new(rng: &mut Rng) -> Monitor {
+        let pools = Arc::new(SITES.map(|pool| (pool, Arc::default())).into());
         Monitor {
+            map: Arc::new(OsdMap { pools, ..OsdMap::default() }),
             last_snap: 0,
             removed_snaps: BTreeSet::new(),
             fence_ends: BTreeMap::new(),

@@ -1,15 +1,16 @@
 //! One OSD with all objects in memory: the real operations, classes and watches, without a PG around them.
 
+use crate::clock::{SECOND, WATCH_TIMEOUT_MAX};
 use messages::{OsdFlags, OsdOp};
 use osd_ops::testing::Harness;
 use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
 use osd_ops::{OpEnv, OpOutcome, SessionId, WatchKey};
+use rng::Rng;
 use std::collections::BTreeSet;
 use types::{
     EVersion, EntityAddr, EntityName, Epoch, Errno, HObject, OsdId, ReqId, SnapContext, SnapId, Utime,
 };
 
-#[derive(Default)]
 pub(crate) struct Osd {
     objects: Harness,
     pub watches: WatchRegistry,
@@ -25,6 +26,12 @@ pub(crate) struct Envelope {
 }
 
 impl Osd {
+    pub fn new(rng: &mut Rng) -> Osd {
+        let mut objects = Harness::default();
+        objects.limits.watch_timeout_secs = *rng.pick(&[12, 30, 30, 30, WATCH_TIMEOUT_MAX / SECOND]);
+        Osd { objects, watches: WatchRegistry::default() }
+    }
+
     pub fn execute(&mut self, envelope: &Envelope, oid: &HObject, ops: &[OsdOp]) -> Result<OpOutcome, Errno> {
         let Harness { store, coll, limits, .. } = &self.objects;
         let class = osd_ops::admit(&oid.at(envelope.snap), envelope.flags, ops, limits)?;

@@ -26,6 +26,10 @@ impl Change {
     pub fn initial() -> Rc<Change> {
         Rc::new(Change { began: 0, ended: Cell::new(0), is_certain: Cell::new(true) })
     }
+
+    pub fn time(&self) -> RangeInclusive<u64> {
+        self.began..=self.ended.get()
+    }
 }
 
 /// A change under way. If this is dropped, by an error or with its process, the change may or may not count.

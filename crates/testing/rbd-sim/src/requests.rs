@@ -1,6 +1,7 @@
 //! What the OSD and the monitor do with a client's request.
 
 use crate::client::Client;
+use crate::clock::SECOND;
 use crate::osd::Envelope;
 use crate::world::{Event, World};
 use bytes::Bytes;
@@ -11,8 +12,10 @@ use messages::{MMonCommand, MMonCommandAck, MPoolOp, MPoolOpReply, Message, OpCo
 use osd_ops::OpOutcome;
 use osd_ops::testing::Harness;
 use osd_ops::watch::WatchOrigin;
-use rados_core::{Answer, Ask};
+use rados_core::{Answer, Ask, fence};
 use rbd_core::blocklist_name;
+use std::sync::Arc;
+use std::time::Duration;
 use types::{EntityAddr, Errno, HObject, SnapId};
 
 impl World {
@@ -25,7 +28,8 @@ impl World {
         let command: MMonCommand = msg.decode().expect("a command");
         let words: serde_json::Value = serde_json::from_str(&command.cmd[0]).expect("commands are JSON");
         assert_eq!(words["prefix"], "osd blocklist", "no other command is known here");
-        self.blocklist(words["addr"].as_str().expect("an address"));
+        let term = words["expire"].as_f64().map(|seconds| seconds as u64 * SECOND);
+        self.blocklist(words["addr"].as_str().expect("an address"), term);
         Message::new(&MMonCommandAck::default(), Features::ALL)
     }
 
@@ -43,12 +47,20 @@ impl World {
         MPoolOpReply { response_data: Some(id), ..MPoolOpReply::default() }
     }
 
-    fn blocklist(&self, addr: &str) {
+    fn blocklist(&self, addr: &str, term: Option<u64>) {
         self.trace(|| format!("{addr} is blocklisted"));
         self.count("fences");
 
-        let end = self.now.get() + self.monitor.borrow().fence_time;
-        self.monitor.borrow_mut().fence_ends.insert(addr.to_owned(), end);
+        let mut monitor = self.monitor.borrow_mut();
+        let term = term.unwrap_or(monitor.fence_time);
+        let end = monitor.fence_ends.entry(addr.to_owned()).or_default();
+        *end = (self.now.get() + term).max(*end);
+
+        let end = self.utime() + Duration::from_nanos(*end - self.now.get());
+        let map = Arc::make_mut(&mut monitor.map);
+        map.modified = self.utime();
+        Arc::make_mut(&mut map.blocklist).insert(fence::parse_entry(addr).expect("an address"), end);
+        drop(monitor);
 
         let is_listed = |addr: &EntityAddr| self.is_blocklisted(addr);
         let effects = self.osd.borrow_mut().watches.expire_blocklisted(self.utime(), &is_listed);
@@ -69,7 +81,7 @@ impl World {
     }
 
     pub(crate) fn run_on_osd(&self, client: &Client, ask: Ask) -> Answer {
-        let name = String::from_utf8_lossy(&ask.object.name).into_owned();
+        let name = format!("{}/{}", ask.object.locator.pool, String::from_utf8_lossy(&ask.object.name));
         let summary = || format!("{client}: {name} at {} {}", ask.snap, describe(&ask));
 
         let outcome = self.outcome_of(client, &Harness::oid(&name), &ask);

@@ -3,8 +3,10 @@
 use crate::actions::draw_create;
 use crate::audit::audit;
 use crate::client::Client;
-use crate::clock::SECOND;
-use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model};
+use crate::clock::{SECOND, WATCH_TIMEOUT_MAX};
+use crate::mirroring::Mirrored;
+use crate::model::{BLOCK, BLOCKS_MAX, ImageModel};
+use crate::monitor::SITES;
 use crate::workload::Workload;
 use crate::world::World;
 use rbd_core::planted::{self, Planted};
@@ -28,7 +30,7 @@ pub const PLANTED: [(&str, Planted); 6] = [
 /// No action takes longer, whatever befalls its client and the others.
 const DEADLINE: u64 = 3 * 3600 * SECOND;
 /// After this, the watches of dead clients have expired, and removed snapshots are trimmed.
-const REST: u64 = 40 * SECOND;
+const REST: u64 = WATCH_TIMEOUT_MAX + 10 * SECOND;
 
 /// How seeds are run.
 #[derive(Clone, Copy, Default)]
@@ -62,7 +64,7 @@ pub fn run(seed: u64, options: &Options) -> Report {
 
     let workload = run.workload.clone();
     run.alone("the setup", async move |client| {
-        let made = make_images(&client, &workload.model, workload.has_group()).await;
+        let made = make_images(&client, &workload).await;
         made.map_err(|errno| format!("the setup fails: {errno}"))
     });
 
@@ -72,7 +74,9 @@ pub fn run(seed: u64, options: &Options) -> Report {
     world.run_until(world.now.get() + REST, || false);
 
     let workload = run.workload.clone();
-    run.alone("the audit", async move |client| audit(&client, &workload.model).await);
+    run.alone("the audit", async move |client| {
+        audit(&client, &workload.model, workload.mirrored.get()).await
+    });
 
     world.shut_down();
     Report { violation: world.violation.take(), counts: world.counts.take() }
@@ -112,35 +116,46 @@ impl Run {
         let has_ended =
             |(client, has_returned): &(Client, Rc<Cell<bool>>)| client.is_dead() || has_returned.get();
         let mut running = Vec::new();
+        let mut daemon = None;
 
         loop {
+            if self.workload.has_mirror() && daemon.is_none() && self.workload.budget.get() > 0 {
+                let workload = self.workload.clone();
+                daemon = Some(self.start(async move |client| workload.serve_mirror(client).await));
+            }
             while running.len() < count && self.workload.budget.get() > 0 {
                 let workload = self.workload.clone();
                 running.push(self.start(async move |client| workload.serve(client).await));
             }
-            if running.is_empty() {
+            if running.is_empty() && daemon.is_none() {
                 return;
             }
 
-            if !self.world.run_until(self.world.now.get() + DEADLINE, || running.iter().any(has_ended)) {
+            if !self
+                .world
+                .run_until(self.world.now.get() + DEADLINE, || running.iter().chain(&daemon).any(has_ended))
+            {
                 return self.world.fail("a client waits for ever".to_owned());
             }
-            running.extract_if(.., |process| has_ended(process)).for_each(|(client, _)| client.kill());
+            let ended = running.extract_if(.., |process| has_ended(process));
+            ended.chain(daemon.take_if(|process| has_ended(process))).for_each(|(client, _)| client.kill());
         }
     }
 }
 
-async fn make_images(client: &Client, all: &Model, has_group: bool) -> Result<(), Errno> {
-    let pool = client.pool();
+async fn make_images(client: &Client, workload: &Workload) -> Result<(), Errno> {
+    let all = &workload.model;
+    let has_group = workload.has_group();
+    let pool = client.pool(SITES[0]);
     for _ in 0..1 + usize::from(has_group) {
         let name = format!("i{}", all.next_number());
         let how = draw_create(client.world());
         let blocks = client.world().draw(|rng| rng.range(2, BLOCKS_MAX));
-        let id = directory::create(&pool, &name, blocks * BLOCK, &how).await?;
+        directory::create(&pool, &name, blocks * BLOCK, &how).await?;
 
         let has_lock = how.features & feature::EXCLUSIVE_LOCK != 0;
         let zeros = vec![[0].into(); BLOCKS_MAX as usize];
-        all.images.borrow_mut().push(ImageModel::new(name, id, has_lock, zeros));
+        all.images.borrow_mut().push(ImageModel::new(name, pool.id, has_lock, zeros));
     }
 
     if has_group {
@@ -148,9 +163,15 @@ async fn make_images(client: &Client, all: &Model, has_group: bool) -> Result<()
         let id = group::id_of(&pool, "group").await?;
         let members = all.images.borrow().clone();
         for image in &members {
-            group::image_add(&pool, &id, &pool, &image.id).await?;
+            group::image_add(&pool, &id, &pool, &directory::id_of(&pool, &image.name).await?).await?;
         }
         all.group.replace((id, members));
+    }
+
+    if workload.has_mirror() {
+        let first = all.images.borrow()[0].clone();
+        let mirrored = Mirrored::enable(client, first).await.map_err(|e| e.errno)?;
+        workload.mirrored.get_or_init(|| mirrored);
     }
     Ok(())
 }

@@ -1,13 +1,14 @@
 //! What the clients do. Each run draws a few kinds of actions, so that these meet each other often.
 
-use crate::actions;
 use crate::client::Client;
 use crate::clock::{MS, SECOND};
 use crate::handle::Handle;
+use crate::mirroring::{self, Mirrored};
 use crate::model::{BLOCK, ImageModel, Model};
+use crate::{actions, migration};
 use rados_core::Rados;
 use rng::Rng;
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 use std::time::Duration;
 use types::Errno;
@@ -37,6 +38,16 @@ enum Action {
     RemoveGroupSnapshot,
     TrashAndRestore,
     RemoveImage,
+    PrepareMigration,
+    ExecuteMigration,
+    CommitMigration,
+    AbortMigration,
+    /// All three steps in a row.
+    Migrate,
+    MirrorSnapshot,
+    ReadCopy,
+    HandOver,
+    FailOver,
 }
 
 /// Every run has these.
@@ -44,7 +55,7 @@ const COMMON: [(Action, usize); 4] =
     [(Action::Write, 8), (Action::Read, 3), (Action::Flush, 2), (Action::CreateSnapshot, 2)];
 
 /// A run has all of a line or none.
-const THEMES: [&[Action]; 12] = [
+const THEMES: [&[Action]; 13] = [
     &[Action::Discard, Action::Discard],
     &[Action::Resize],
     &[Action::ReadSnapshot],
@@ -57,33 +68,86 @@ const THEMES: [&[Action]; 12] = [
     &[Action::ToggleFeature, Action::RebuildObjectMap],
     &[Action::SnapshotGroup, Action::RollGroupBack, Action::RemoveGroupSnapshot],
     &[Action::TrashAndRestore, Action::RemoveImage],
+    &[
+        Action::PrepareMigration,
+        Action::ExecuteMigration,
+        Action::CommitMigration,
+        Action::AbortMigration,
+        Action::Migrate,
+    ],
+];
+
+/// A fifth of the runs have one of these lines.
+const MIRRORING: [&[Action]; 3] = [
+    &[Action::MirrorSnapshot, Action::MirrorSnapshot, Action::ReadCopy],
+    &[Action::MirrorSnapshot, Action::MirrorSnapshot, Action::ReadCopy, Action::HandOver],
+    &[Action::MirrorSnapshot, Action::MirrorSnapshot, Action::MirrorSnapshot, Action::FailOver],
 ];
 
 pub(crate) struct Workload {
     pub model: Model,
+    pub mirrored: OnceCell<Mirrored>,
     /// The actions that are still to be begun.
     pub budget: Cell<u64>,
     actions: Vec<Action>,
     pause_max: u64,
+    /// How many actions a client takes before it closes an image.
+    stays: [u64; 3],
 }
 
 impl Workload {
     pub fn new(rng: &mut Rng) -> Workload {
         let mut actions: Vec<Action> =
             COMMON.iter().flat_map(|(action, weight)| vec![*action; *weight]).collect();
-        let share = *rng.pick(&[200, 350, 600]);
+        let share = *rng.pick(&[100, 200, 350, 600]);
         for theme in THEMES {
             if rng.chance(share) {
                 actions.extend(theme.repeat(*rng.pick(&[1, 1, 5])));
             }
         }
 
+        if rng.chance(200) {
+            actions.extend(*rng.pick(&MIRRORING));
+            // The trash ends an image's mirroring.
+            actions.retain(|action| !matches!(action, Action::TrashAndRestore | Action::RemoveImage));
+        }
+        if actions.contains(&Action::HandOver) {
+            // Neither a group nor a clone follows its image to the other site.
+            actions.retain(|action| {
+                !matches!(
+                    action,
+                    Action::Clone(_)
+                        | Action::SnapshotGroup
+                        | Action::RollGroupBack
+                        | Action::RemoveGroupSnapshot
+                )
+            });
+        }
+
         let pause_max = *rng.pick(&[MS, 20 * MS, 3 * SECOND]);
-        Workload { model: Model::default(), budget: Cell::new(rng.range(60, 200)), actions, pause_max }
+        let stays = *rng.pick(&[[1, 4, 20], [1, 4, 20], [1, 1, 2]]);
+        Workload {
+            stays,
+            model: Model::default(),
+            mirrored: OnceCell::new(),
+            budget: Cell::new(rng.range(60, 200)),
+            actions,
+            pause_max,
+        }
     }
 
     pub fn has_group(&self) -> bool {
         self.actions.contains(&Action::SnapshotGroup)
+    }
+
+    pub fn has_mirror(&self) -> bool {
+        self.actions.contains(&Action::MirrorSnapshot)
+    }
+
+    pub async fn serve_mirror(self: Rc<Self>, client: Client) {
+        let pause = Duration::from_nanos(self.pause_max + 50 * MS);
+        let end = mirroring::run_daemon(&client, &self.budget, pause).await;
+        client.world().trace(|| format!("{client}: the daemon ends with {end:?}"));
     }
 
     /// The life of one process: it opens an image, works with it for a while, and closes it.
@@ -94,7 +158,7 @@ impl Workload {
             let has_cache = world.draw(|rng| rng.chance(300));
             let mut handle = None;
 
-            for _ in 0..world.draw(|rng| *rng.pick(&[1, 4, 20])) {
+            for _ in 0..world.draw(|rng| *rng.pick(&self.stays)) {
                 self.budget.set(self.budget.get().saturating_sub(1));
                 client.sleep(Duration::from_nanos(world.draw(|rng| rng.below(self.pause_max)))).await;
 
@@ -134,7 +198,27 @@ impl Workload {
         has_cache: bool,
     ) -> Result<(), Errno> {
         let all = &self.model;
+        let mirrored = || self.mirrored.get().expect("the setup has enabled it");
+
+        // These are refused while the image is open.
+        if matches!(
+            action,
+            Action::PrepareMigration | Action::AbortMigration | Action::Migrate | Action::RemoveImage
+        ) && let Some(handle) = handle.take()
+        {
+            handle.close().await?;
+        }
+
         match action {
+            Action::PrepareMigration => return migration::prepare(client, image).await,
+            Action::ExecuteMigration => return migration::execute(client, image).await,
+            Action::CommitMigration => return migration::commit(client, image).await,
+            Action::AbortMigration => return migration::abort(client, image).await,
+            Action::Migrate => return migration::migrate(client, image).await,
+            Action::MirrorSnapshot => return mirrored().snapshot(client).await,
+            Action::ReadCopy => return mirrored().read_copy(client).await,
+            Action::HandOver => return mirrored().hand_over(client).await,
+            Action::FailOver => return mirrored().fail_over(client, all).await,
             Action::SnapshotGroup => return actions::snapshot_group(client, all).await,
             Action::RollGroupBack => return actions::roll_group_back(client, all).await,
             Action::RemoveGroupSnapshot => return actions::remove_group_snapshot(client, all).await,

@@ -44,7 +44,7 @@ impl World {
         let mut rng = Rng::new(seed);
         let world = World {
             now: Cell::new(0),
-            osd: RefCell::default(),
+            osd: RefCell::new(Osd::new(&mut rng)),
             monitor: RefCell::new(Monitor::new(&mut rng)),
             faults: Faults::new(&mut rng),
             rng: RefCell::new(rng),

@@ -1,0 +1,56 @@
+//! The steps of a live migration. Any client takes any step at any time, and the image keeps its name.
+
+use crate::actions::draw_create;
+use crate::client::Client;
+use crate::model::{ImageModel, ORDER};
+use rbd_core::{Create, migration};
+use types::Errno;
+use types::rbd::feature;
+
+pub(crate) async fn prepare(client: &Client, image: &ImageModel) -> Result<(), Errno> {
+    let pool = client.pool(image.site.get());
+    let order = client.world().draw(|rng| *rng.pick(&[ORDER - 1, ORDER, ORDER + 1]));
+    let flatten = client.world().draw(|rng| rng.chance(300));
+    let mut how = Create { order, ..draw_create(client.world()) };
+
+    // The model knows less of an image without the lock, so few lose it.
+    if client.world().draw(|rng| rng.chance(30)) {
+        image.is_always_locked.set(false);
+    } else if image.is_always_locked.get() {
+        how.features |= feature::EXCLUSIVE_LOCK;
+    }
+    image.has_migrated.set(true);
+    migration::prepare(&pool, &image.name, &pool, "", &how, flatten).await.map_err(|e| e.errno)
+}
+
+pub(crate) async fn execute(client: &Client, image: &ImageModel) -> Result<(), Errno> {
+    migration::execute(&client.pool(image.site.get()), &image.name, |_, _| ()).await.map_err(|e| e.errno)
+}
+
+pub(crate) async fn commit(client: &Client, image: &ImageModel) -> Result<(), Errno> {
+    migration::commit(&client.pool(image.site.get()), &image.name, |_, _| ()).await.map_err(|e| e.errno)
+}
+
+pub(crate) async fn abort(client: &Client, image: &ImageModel) -> Result<(), Errno> {
+    image.was_aborted.set(true);
+    migration::abort(&client.pool(image.site.get()), &image.name, |_, _| ()).await.map_err(|e| e.errno)
+}
+
+pub(crate) async fn migrate(client: &Client, image: &ImageModel) -> Result<(), Errno> {
+    prepare(client, image).await?;
+    execute(client, image).await?;
+    commit(client, image).await
+}
+
+/// Whatever was interrupted, a commit or an abort must end the migration.
+pub(crate) async fn finish(client: &Client, image: &ImageModel) -> Result<(), String> {
+    let pool = client.pool(image.site.get());
+    if migration::status(&pool, &image.name).await.is_err() {
+        return Ok(());
+    }
+
+    let executed = execute(client, image).await;
+    let Err(committed) = commit(client, image).await else { return Ok(()) };
+    let Err(aborted) = abort(client, image).await else { return Ok(()) };
+    Err(format!("{} stays migrating: execute {executed:?}, commit {committed}, abort {aborted}", image.name))
+}
