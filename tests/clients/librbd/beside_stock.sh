@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Stock's librbd and ours work on the same images at once, with random operations, kills and freezes.
 # MINUTES (30) and SEED choose the run. A seed fixes the draws, but not the timing, on which later draws depend.
-# LIBRARIES="stock stock" or "ours ours" shows whose fault a failure is.
+# LIBRARIES="stock stock" or "ours ours" shows whose fault a failure is. Two of stock's may hang each other.
 # needs-client-lib
 # limit-seconds: 2700
 # shellcheck source=tests/clients/lib.sh

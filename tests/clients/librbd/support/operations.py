@@ -172,8 +172,12 @@ async def rebuild_object_map(round):
 
 
 def snapshot_end(round, image):
-    """Writers without the lock never hear of a snapshot whose maker has died."""
-    return math.inf if round.was_repeated and not image.features & LOCK else now()
+    """Nobody announces a snapshot whose maker has died. Only our writers find it, and only when they take the lock."""
+    if image.features & LOCK:
+        may_be_unknown = round.has_casualty() and any(not writer.is_lost for writer in round.stock_writers())
+    else:
+        may_be_unknown = round.was_repeated
+    return math.inf if may_be_unknown else now()
 
 
 @operation
@@ -232,21 +236,36 @@ async def unprotect(round, snapshot):
     snapshot.is_protected = False
 
 
-def note_rollback(round, image, snapshot):
+async def prepare_rollback(round, image, snapshot):
+    await round.family.check_snapshot(image, snapshot)
+    # The writer pauses, but keeps the image open.
+    await round.writers[0].call("open", image.name)
+    # Stock rolls the object map back first. Repeated after a kill, it skips the objects that it had yet to remove.
+    if round.operator.is_stock and image.features & MAPS:
+        round.fault = None
+
+
+async def finish_rollback(round, image, snapshot):
     image.history.begin("rollback", dict(enumerate(snapshot.tags))).end = now()
     image.blocks = snapshot.blocks
     # Stock's rollback copies the snapshot's object map, which calls objects clean that differ from later snapshots.
     if round.operator.is_stock or round.was_repeated or image.parent:
         image.diff_epoch += 1
 
+    # It also copies an invalid map, and does not flag the copy.
+    if round.operator.is_stock and image.features & MAPS:
+        client = round.family.pick_client()
+        content = await client.call("export", image.name, snapshot.name, None)
+        if content["flags"]:
+            await client.call("on_image", image.name, "rebuild_object_map")
+
 
 @operation
 async def rollback(round, snapshot):
-    """The writer pauses for it, but keeps the image open."""
-    await round.writers[0].call("open", round.image.name)
+    await prepare_rollback(round, round.image, snapshot)
     async with round.under_fault():
         await round.operate("rollback", round.image.name, snapshot.name)
-    note_rollback(round, round.image, snapshot)
+    await finish_rollback(round, round.image, snapshot)
 
 
 # Clones
@@ -380,8 +399,9 @@ async def group_snap_remove(round):
 
 @operation
 async def group_rollback(round):
-    await round.writers[0].call("open", round.image.name)
+    for image in round.family.members():
+        await prepare_rollback(round, image, image.snapshots[GROUP_SNAPSHOT])
     async with round.under_fault():
         await round.operate(*group_request(round, "rollback_to_snap"))
     for image in round.family.members():
-        note_rollback(round, image, image.snapshots[GROUP_SNAPSHOT])
+        await finish_rollback(round, image, image.snapshots[GROUP_SNAPSHOT])

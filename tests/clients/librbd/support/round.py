@@ -59,7 +59,7 @@ class Round:
         return [writer for writer in self.writers if writer.is_stock]
 
     def stock_proxies(self):
-        """Stock's writers that may have to do the operation: a stock operator asks the lock's owner, and ours never."""
+        """Stock's writers that may have to do the operation, since a stock operator hands it to the lock's owner."""
         return self.stock_writers() if self.operator.is_stock else []
 
     def has_casualty(self):
@@ -204,10 +204,11 @@ class Round:
             for image in self.touched:
                 image.has_lost_client = True
 
-        # An operator that died has not told the others of its change.
-        if self.has_casualty() and self.was_repeated:
-            for image in family.images:
-                await family.call_all("close", image.name)
+            # A change may have gone unannounced. Stock does not even read the header when it takes the lock.
+            for client in family.clients:
+                if client.is_stock or self.was_repeated:
+                    for image in self.touched:
+                        await client.call("close", image.name)
 
         for image in family.images:
             has_new_snapshot = any(snapshot.checksum is None for snapshot in image.snapshots.values())
