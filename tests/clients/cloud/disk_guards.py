@@ -100,9 +100,9 @@ def imported(disk):
     """The volume that remains of a guest of Proxmox with this disk."""
     server = str(uuid.uuid4())
     config = WORK / "100.conf"
-    config.write_text(
-        f"name: {server}\nboot: order=scsi0\nsmbios1: uuid={server}\nscsihw: virtio-scsi-single\nscsi0: ceph:{disk.name},size=1G\n"
-    )
+    lines = [f"name: {server}", f"smbios1: uuid={server}", "scsihw: virtio-scsi-single", "boot: order=scsi0"]
+    config.write_text("\n".join([*lines, f"scsi0: ceph:{disk.name},size=1G"]))
+
     for words in ["proxmox", str(config), "--project", cloud.project], ["hand-over", "--server", server], ["commit"]:
         run(LOLIGO, "import", *words, "--openrc", str(FOLDER / "openrc"))
 

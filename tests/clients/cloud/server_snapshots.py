@@ -433,7 +433,11 @@ def a_volume_outlives_a_stuck_rollback():
         wait("the answer to the deletion", lambda: cloud.ask("DELETE", server.path)[0], 204)
         wait("the volume's content", volume.words, {"late"})
         wait("the undo snapshot", lambda: UNDO in volume.snapshots(), False)
+        server.until("gone")
     cloud.until("volume", server.volume, "error")
+
+    cloud.ok("DELETE", f"{server.volume_path}?cascade=true")
+    cloud.until("volume", server.volume, "gone")
 
 
 def new_flavor(gib):
@@ -444,7 +448,7 @@ def new_flavor(gib):
 
 SHORT = [rollbacks_keep_all_snapshots]
 LONG = [all_disks_are_of_one_instant, encrypted_and_shared_volumes, killed_in_each_stage, a_disk_loses_its_snapshot]
-LONG += [a_root_volume_whose_guest_must_be_frozen, disks_grow_move_and_are_restored, a_volume_outlives_a_stuck_rollback]
+LONG += [a_volume_outlives_a_stuck_rollback, a_root_volume_whose_guest_must_be_frozen, disks_grow_move_and_are_restored]
 CASES = {case.__name__: case for case in SHORT + LONG}
 
 BARE = new_flavor(0)

@@ -57,7 +57,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/hardware", "host cloud", Long, 120, 0.8),
     ("cloud/imports", "cloud host", Long, 20, 0.4),
     ("cloud/installed", "tools cloud host web", Long, 215, 0.5),
-    ("cloud/interruptions", "cloud host ops", Long, 400, 0.7),
+    ("cloud/interruptions", "cloud host ops", Long, 480, 0.7),
     ("cloud/isolation", "host", Long, 10, 0.2),
     ("cloud/key_manager", "cloud ops", Long, 90, 0.9),
     ("cloud/members", "cloud host web", Both, 20, 0.4),

@@ -404,6 +404,10 @@ impl Scene {
                             Work::OpenId(..) => WorkResult::OpenId(Ok(None)),
                             Work::Ldap(_) => WorkResult::Ldap(crate::identity::DirectoryVerdict::Refused),
                             Work::Directory(_) => WorkResult::Inventory(Ok(Vec::new())),
+                            // Only the other pools have an image of every name.
+                            Work::Inventory { pool, .. } if pool == self.state().storage().images.pool => {
+                                WorkResult::Inventory(Ok(Vec::new()))
+                            }
                             Work::Inventory { only, .. } => {
                                 let name = only.unwrap_or_default();
                                 let snapshots = vec![("s".into(), 1)];

@@ -75,8 +75,8 @@ pub(super) async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) ->
     Ok(())
 }
 
-/// The pieces that may differ from a snapshot. The OSDs tell them, since the object map misses what a rollback
-/// by librbd has changed.
+/// The pieces that may differ from a snapshot. The OSDs tell them, since the object map misses what a
+/// rollback by librbd has changed.
 async fn touched_since<R: Host>(image: &Image<R>, snap: SnapId) -> Result<BTreeSet<u64>, Errno> {
     let mut pieces = BTreeSet::new();
     let note = |offset: u64, length: u64| pieces.extend(offset / PIECE..(offset + length).div_ceil(PIECE));
