@@ -155,6 +155,7 @@ pub const SCRIPTS: &[Row] = &[
     ("librbd/lease_stock", "client", Long, 190, 0.1),
     ("librbd/mirror", "client", Long, 10, 0.8),
     ("librbd/release_18", "client", Short, 5, 0.7),
+    ("librbd/safeguards", "client", Long, 70, 0.4),
     ("m_mirror", "osd", Long, 125, 0.3),
     ("m_mixed", "osd", Long, 150, 0.4),
     ("m_onto_stock", "osd fs", Long, 145, 0.5),
