@@ -4,7 +4,7 @@
 
 use super::budget::Budget;
 use super::intake::{Pieces, fill};
-use super::{At, Fail, Stop, build, defaults, open, open_at, remove, volumes, with};
+use super::{At, Fail, Stop, build, check_snap_remains, defaults, open, open_at, remove, volumes, with};
 use bytes::Bytes;
 use cloud_core::image::Content;
 use rados::Local;
@@ -82,7 +82,7 @@ pub async fn store(
     }
 }
 
-/// Sends the bytes of an open image, in order.
+/// Sends the bytes of an open snapshot, in order. Whoever gets all of them has got the right ones.
 async fn send<T>(
     image: &Image<Local>,
     range: Range<u64>,
@@ -105,6 +105,12 @@ async fn send<T>(
         let Some(read) = reads.pop_front() else { return Ok(()) };
         stop.check().at(WHAT)?;
         let bytes = read.await.unwrap_or(Err(Errno::EIO)).at(WHAT)?;
+
+        // A removed snapshot reads as zeros. To hold the last piece back is the only way left to say so.
+        if reads.is_empty() && next == range.end {
+            check_snap_remains(image).await?;
+        }
+
         match timeout(READER_TIME, to.send(wrap(bytes))).await {
             Ok(Ok(())) => {}
             _ => return Err(Fail::later("nobody reads any more")),
