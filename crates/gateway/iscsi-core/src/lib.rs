@@ -18,6 +18,7 @@ pub mod fuzz;
 mod gateway;
 mod image_io;
 mod login;
+pub mod mark;
 mod negotiation;
 mod node;
 mod ownership;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use messages::OsdFlags;
 use rados_core::{Host, Pool};
 use rbd_core::sync::Flights;
-use rbd_core::{Image, Open};
+use rbd_core::{Image, Open, directory};
 use scsi::{Completion, Disk, Io, IoId};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -73,6 +73,16 @@ async fn break_fenced_lock<R: Host>(image: &Image<R>) -> Result<(), Errno> {
     }
 }
 
+/// An image in the trash was deleted or replaced, so an initiator's writes would vanish with it. This is
+/// asked once the image is watched: whoever comes later sees the watch.
+async fn check_not_trashed<R: Host>(image: &Image<R>) -> Result<(), Errno> {
+    match directory::trash_entry(image.pool(), image.id()).await {
+        Ok(_) => Err(Errno::ENOENT),
+        Err(Errno::ENOENT) => Ok(()),
+        Err(e) => Err(e),
+    }
+}
+
 impl<R: Host> Served<R> {
     /// Opens an export that this gateway owns.
     pub async fn open(node: Rc<Node<R>>, entry: &Entry) -> Result<Rc<Served<R>>, Errno> {
@@ -84,6 +94,7 @@ impl<R: Host> Served<R> {
         let updates = image.updates();
 
         let disk = async {
+            check_not_trashed(&image).await?;
             break_fenced_lock(&image).await?;
             image.refresh().await?;
             let config = scsi::Config {

@@ -4,12 +4,17 @@ use crate::args::{self, AddLogin, Cluster};
 use crate::secrets;
 use anyhow::{Context, bail, ensure};
 use cmdline::Output;
-use iscsi_core::{Credentials, Export, Exports, Instance, Iqn, Login};
-use rados::{Local, Pool, Rados};
-use runtime::System;
+use iscsi_core::{Credentials, Export, Exports, Instance, Iqn, Login, mark};
+use rados::{Errno, Local, Pool, Rados};
+use rbd::directory;
+use runtime::{System, say};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::Path;
+use std::time::Duration;
+
+/// Exports are listed even while the pool of an image does not answer.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 async fn connect(cluster: &Cluster) -> anyhow::Result<(Local, Exports<Local>)> {
     let pool = cluster.connect(&cluster.conf()?).await?;
@@ -30,14 +35,12 @@ pub async fn export(cluster: &Cluster, command: args::Export) -> anyhow::Result<
     let (rados, exports) = connect(cluster).await?;
     match command {
         args::Export::Add { iqn, image, serial } => add_export(rados, &exports, &iqn, &image, serial).await,
-        args::Export::Remove { iqn } => {
-            ensure!(exports.remove(&iqn).await?, "there is no export {iqn}");
-            Ok(())
-        }
+        args::Export::Remove { iqn } => remove_export(&rados, &exports, &iqn).await,
         args::Export::List(output) => {
             let mut items = Vec::new();
             for export in exports.list().await? {
-                items.push(describe(&rados, &export, exports.owner(&export.iqn).await?));
+                let present = present_name(&rados, &export).await;
+                items.push(describe(&rados, &export, present, exports.owner(&export.iqn).await?));
             }
             print_list(items, output, export_lines)
         }
@@ -63,14 +66,46 @@ async fn add_export(
     let serial = serial.or(exports.get(iqn).await?.map(|export| export.serial));
     let serial =
         serial.unwrap_or_else(|| format!("{:016x}{:016x}", System::random_u64(), System::random_u64()));
-    Ok(exports.add(iqn, &pool.in_namespace(namespace.to_owned()), name, &serial).await?)
+    exports.add(iqn, &pool.in_namespace(namespace.to_owned()), name, &serial).await?;
+
+    let export = exports.get(iqn).await?.with_context(|| format!("{iqn} was removed meanwhile"))?;
+    if let Err(e) = mark::set(&pool.rados, &export).await {
+        say::aside(&format!("{image} is exported, but a restore may not notice that: cannot mark it: {e}"));
+    }
+    Ok(())
 }
 
-fn describe(rados: &Local, export: &Export, owner: Option<Instance>) -> Value {
+async fn remove_export(rados: &Local, exports: &Exports<Local>, iqn: &Iqn) -> anyhow::Result<()> {
+    let export = exports.get(iqn).await?.with_context(|| format!("there is no export {iqn}"))?;
+
+    // The logins go first, so that trouble with the image's pool does not keep them alive.
+    exports.retain_logins(iqn, |_| false).await?;
+    if let Err(e) = mark::clear(rados, &export).await {
+        say::aside(&format!("{} may still count as exported: cannot clear its mark: {e}", export.image.name));
+    }
+
+    exports.remove(iqn).await?;
+    Ok(())
+}
+
+/// The name that an export's image has now. ENOENT if it was removed, or is in the trash.
+async fn present_name(rados: &Local, export: &Export) -> Result<String, Errno> {
+    let pool = Pool::new(rados.clone(), export.image.pool).in_namespace(export.image.namespace.clone());
+    let name = tokio::time::timeout(LOOKUP_TIMEOUT, directory::name_of(&pool, &export.image.id));
+    name.await.unwrap_or(Err(Errno::ETIMEDOUT))
+}
+
+fn describe(
+    rados: &Local,
+    export: &Export,
+    present: Result<String, Errno>,
+    owner: Option<Instance>,
+) -> Value {
     let map = rados.map();
     let image = &export.image;
     let pool = map.pool_name(image.pool).map_or_else(|| image.pool.0.to_string(), str::to_owned);
-    let path: Vec<&str> = [&pool, &image.namespace, &image.name].map(String::as_str).into();
+    let name = present.as_ref().unwrap_or(&image.name);
+    let path: Vec<&str> = [&pool, &image.namespace, name].map(String::as_str).into();
     let login = |login: &Login| {
         json!({
             "user": login.chap.user(),
@@ -84,6 +119,7 @@ fn describe(rados: &Local, export: &Export, owner: Option<Instance>) -> Value {
         "iqn": export.iqn.as_str(),
         "image": path.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/"),
         "image_id": image.id,
+        "image_removed": present == Err(Errno::ENOENT),
         "serial": export.serial,
         "owner": owner.map(|owner| owner.portal.to_string()),
         "logins": export.logins.values().map(login).collect::<Vec<_>>(),
@@ -93,6 +129,9 @@ fn describe(rados: &Local, export: &Export, owner: Option<Instance>) -> Value {
 fn export_lines(export: &Value) -> String {
     let [iqn, image, serial, owner] = ["iqn", "image", "serial", "owner"].map(|key| text_of(&export[key]));
     let mut lines = format!("{iqn}  image {image}  serial {serial}  owner {owner}\n");
+    if export["image_removed"] == true {
+        lines += "  its image was removed or replaced, so logins fail\n";
+    }
     for login in export["logins"].as_array().into_iter().flatten() {
         let [user, mutual, initiator] = ["user", "mutual_user", "initiator"].map(|key| text_of(&login[key]));
         let access = if login["read_only"] == true { "read-only" } else { "read-write" };
