@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// Crates by ring; a crate may depend on its own ring and the rings inside it.
 const RINGS: &[(u8, &[&str])] = &[
     (1, &["rng", "denc", "levels", "crush", "types", "command", "messages", "objstore", "ec"]),
-    (1, &["fs-types"]),
+    (1, &["fs-types", "image-holders"]),
     (2, &["mds-store", "mds-core"]),
     (2, &["ldap-core"]),
     (

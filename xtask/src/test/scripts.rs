@@ -55,6 +55,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/full_storage", "cloud host", Long, 20, 0.5),
     ("cloud/guest_life", "host cloud", Long, 180, 1.0),
     ("cloud/hardware", "host cloud", Long, 120, 0.8),
+    ("cloud/holders", "cloud ops gateway host", Long, 200, 1.0),
     ("cloud/imports", "cloud host", Long, 20, 0.4),
     ("cloud/installed", "tools cloud host web", Long, 215, 0.5),
     ("cloud/interruptions", "cloud host ops", Long, 480, 0.7),

@@ -7,6 +7,7 @@ use crate::{history, tasks};
 use cloud_api::Success;
 use cloud_api::compute::operator as api;
 use cloud_state::compute::{Imported, Server, Source, Step, TaskState, VmState};
+use cloud_state::holders::{self, Action};
 use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use cloud_state::volume::{DiskRestore, RestorePhase, RestoredDisk, Status};
 use cloud_state::{Ctx, Halt, State, Timestamp};
@@ -122,6 +123,10 @@ fn hold_disk(
     let has_it = |server: &Server| server.disks.iter().any(|disk| disk.source == own);
 
     if servers.iter().filter_map(|id| state.compute.servers.get(id)).any(has_it) {
+        if let Some(holder) = holders::refusal(state, Action::RestoreInPlace, name, servers) {
+            return Err(Fault::conflict(format!("Disk {name} cannot be restored: it {}.", holder.reason())));
+        }
+
         let location = state.storage().disks.pool.locate(name);
         return Ok(RestoredDisk { location, volume: None, staging_id: None });
     }

@@ -11,6 +11,7 @@ use crate::{hardware, other_services, restores, steward};
 use cloud_api::compute::snapshots as api;
 use cloud_api::{Accepted, Success};
 use cloud_state::compute::{Disk, Server, Step, TaskState, VmState};
+use cloud_state::holders::{self, Action};
 use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Freeze, Prepare, Remove, Take, Thaw};
 use cloud_state::volume::{HeldDisk, ServerSnapshot, ServerSnapshotStatus, SnapshotDisk};
 use cloud_state::{Ctx, Halt, State, Timestamp};
@@ -227,6 +228,15 @@ fn hold_disks(
             let id = &disk.id;
             return Err(Fault::conflict(format!(
                 "Volume {id} cannot be rolled back: {why}. Exclude {device} to roll back the other disks."
+            )));
+        }
+
+        if let Some(holder) =
+            holders::refusal(state, Action::RollBack, &disk.id, std::slice::from_ref(&server.id))
+        {
+            return Err(Fault::conflict(format!(
+                "Disk {device} cannot be rolled back while it {}.",
+                holder.reason()
             )));
         }
 

@@ -66,6 +66,9 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         migrations::conclude(state, &s.id, now, true);
         migrations::task_failed(state, &s.id, now, why, true);
 
+        // The disks wait for the images that are being made of them, but this one would go with the server.
+        other_services::delete_shelved_image(state, now, &s);
+
         // Only the end of a live migration says which host has the guest.
         let live = migrations::active(state, &s.id).cloned();
         if live.is_some() {

@@ -12,6 +12,7 @@ use cloud_state::compute::{
     ServersBy, Source, Step, Task, TaskState, VmState,
 };
 use cloud_state::feed::Changes;
+use cloud_state::holders::{self, Action};
 use cloud_state::image::Image;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
 use cloud_state::storage::Location;
@@ -387,9 +388,29 @@ pub fn unshared_disks(state: &State, s: &Server) -> Vec<Location> {
     images(state, s).into_iter().filter(|(_, is_shared)| !is_shared).map(|(image, _)| image).collect()
 }
 
+/// True while a server's present step would destroy a disk that something still holds.
+fn waits_for_holder(state: &State, server: &Server) -> bool {
+    let Some(Step::Disks(job)) = server.step() else { return false };
+    let waits = |action, name: &String| holders::must_wait(state, action, name);
+
+    match job {
+        DiskJob::Remove(names) => names.iter().any(|name| waits(Action::DeleteDisk, name)),
+        DiskJob::Make(disks) => disks.iter().any(|disk| disk.anew && waits(Action::RebuildDisk, &disk.name)),
+        DiskJob::GoBack { name, .. } => waits(Action::RevertResize, name),
+        DiskJob::Config { .. }
+        | DiskJob::Grow { .. }
+        | DiskJob::Forget { .. }
+        | DiskJob::Fence(_)
+        | DiskJob::AwaitClosed { .. }
+        | DiskJob::Snapshot(_) => false,
+    }
+}
+
 /// The job that a server waits for, if there is one.
 fn disk_job(state: &State, s: &Server) -> Option<DiskJob> {
     match s.step()? {
+        // The next tick finds that the holder has let go.
+        _ if waits_for_holder(state, s) => None,
         Step::Disks(DiskJob::Config { name, .. }) => {
             let drive =
                 ConfigDrive { server: agents::desired_server(state, s), admin_pass: s.admin_pass.clone() };
@@ -490,7 +511,16 @@ pub fn check_timeouts(state: &mut State, now: Timestamp) {
     let is_due = |s: &&Server| s.deadline().is_some_and(|deadline| deadline < now);
     let due: Vec<Server> =
         state.compute.servers.by(ServersBy::Deadline).take_while(is_due).cloned().collect();
-    for s in due {
+    for mut s in due {
+        // The holder has a time limit of its own.
+        if waits_for_holder(state, &s)
+            && let Some(task) = &mut s.task
+        {
+            task.since = now;
+            state.compute.save(s);
+            continue;
+        }
+
         let task = s.task.as_ref();
         let why = task.and_then(|t| t.last_error.clone()).unwrap_or_else(|| match &s.host {
             Some(host) => format!("Host {host} did not do it in time."),

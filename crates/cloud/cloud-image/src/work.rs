@@ -1,6 +1,7 @@
 //! Work that images want in Ceph.
 
 use cloud_state::feed::Changes;
+use cloud_state::holders::{self, Action};
 use cloud_state::image::{Content, Image, ImageJob, ImagesBy, Status, Writer};
 use cloud_state::jobs::{self, Job, JobOutcome, JobUpdate};
 use cloud_state::volume::status as volume_status;
@@ -17,11 +18,8 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
 fn desired_job(state: &State, image: &Image, now: Timestamp) -> Option<ImageJob> {
     let id = image.id.clone();
     match &image.writer {
-        // (Disks that are being made of it still need it.)
         _ if image.status == Status::Deleted => {
-            let is_needed =
-                volume_status::is_source_in_use(&state.volume, &id) || state.compute.wants_image(&id);
-            (!is_needed).then_some(ImageJob::Delete { image: id })
+            (!holders::must_wait(state, Action::DeleteImage, &id)).then_some(ImageJob::Delete { image: id })
         }
         Some(Writer::Client { ticket }) => (now.since(image.since) >= UPLOAD_BEGINS)
             .then(|| ImageJob::Watch { image: id, ticket: ticket.clone() }),

@@ -8,6 +8,7 @@
 //! - [`members`]: those of the cloud's own members. [`storage`]: backends, pools and Ceph's users.
 //! - [`table`], [`index`]: records and their indexes. [`vault`], [`secrets`]: their encryption.
 //!   [`list`]: sorting and pages.
+//! - [`holders`]: who relies on a disk or an image, and so keeps an action from destroying it.
 //! - [`feed`]: what a commit has changed, and whom that concerns.
 //! - [`service`]: what a service declares. [`rights`]: its rules. [`jobs`]: its work outside of the state.
 //! - [`Ctx`]: what a handler knows besides the state: the request, the caller, the time and new ids.
@@ -17,6 +18,7 @@ pub mod balancer;
 pub mod compute;
 mod ctx;
 pub mod feed;
+pub mod holders;
 pub mod identity;
 pub mod image;
 pub mod index;

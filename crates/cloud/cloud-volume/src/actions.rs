@@ -6,6 +6,7 @@ use crate::quotas::{check, check_size};
 use crate::{encryption, exports, find, manage, move_status, reimage, reset, retype, volumes, writers};
 use cloud_image as image;
 use cloud_route::Act;
+use cloud_state::holders::Action;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
     Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, SnapshotsBy, Status, Task, Volume,
@@ -213,7 +214,7 @@ fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
 
 fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
     encryption::check_connectable(v)?;
-    writers::check_settled(v)?;
+    writers::check_not_overwritten(state, v)?;
 
     let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
     let a = a.cloned().unwrap_or_else(|| bond(ctx, v, String::new()));
@@ -405,7 +406,8 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
 fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     need_status(&v, &[Status::Available], "revert")?;
     writers::check_settled(&v)?;
-    writers::check_unused(state, &v.id)?;
+    writers::check_holders(state, Action::RevertVolume, &v.id, &[])?;
+
     let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?.clone();
     let newest =
         state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());

@@ -249,6 +249,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     let v = state.volume.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?.clone();
     encryption::check_connectable(&v)?;
+    writers::check_not_overwritten(state, &v)?;
     exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
     state.volume.attachments.put(a.clone());
     settle(&mut state.volume, ctx.now.into(), &v.id);

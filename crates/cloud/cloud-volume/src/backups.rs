@@ -11,8 +11,9 @@ use cloud_api::volume::backups::{
 };
 use cloud_api::{Accepted, Success};
 use cloud_route::Deferred;
+use cloud_state::holders::{self, Action};
 use cloud_state::list::Candidates;
-use cloud_state::volume::status::{free, hold, is_source_in_use};
+use cloud_state::volume::status::{free, hold};
 use cloud_state::volume::{
     Backup, BackupEncryption, BackupsBy, CopyStatus, SnapshotsBy, Status, Tables, Task, Volume,
 };
@@ -239,7 +240,7 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
 
     // The data go with the last record that names them.
     if state.volume.backups.totals(BackupsBy::Data(&b.base, &b.mark)).count > 1 {
-        if is_source_in_use(&state.volume, &b.id) {
+        if holders::must_wait(state, Action::DeleteBackup, &b.id) {
             return Err(Fault::bad_request("Invalid backup: It is being restored."));
         }
         state.volume.drop_row::<Backup>(&b.id);
@@ -286,11 +287,9 @@ fn check_keys(all: &Tables, b: &Backup, v: &Volume) -> Result<(), Fault> {
     let why = match (&b.encryption, &v.encryption) {
         (Some(_), None) | (None, Some(_)) => "Either both it and the backup must be encrypted, or neither.",
         (Some(saved), Some(key))
-            if saved.key != *key
-                && (all.snapshots.totals(SnapshotsBy::Volume(&v.id)).count > 0
-                    || is_source_in_use(all, &v.id)) =>
+            if saved.key != *key && all.snapshots.totals(SnapshotsBy::Volume(&v.id)).count > 0 =>
         {
-            "It has snapshots or is being copied, and the backup has another key."
+            "It has snapshots, and the backup has another key."
         }
         _ => return Ok(()),
     };
@@ -337,7 +336,7 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             }
 
             writers::check_settled(&v)?;
-            writers::check_unused(state, id)?;
+            writers::check_holders(state, Action::RestoreVolume, id, &[])?;
             check_keys(&state.volume, &b, &v)?;
             hold(&mut state.volume, &b.id);
             v

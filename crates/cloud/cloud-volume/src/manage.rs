@@ -9,11 +9,10 @@ use crate::retype::{backend_at, check_backend};
 use crate::{encryption, find, snapshots, volume_types, volumes, work, writers};
 use cloud_api::Accepted;
 use cloud_api::volume::volumes::VolumeResponse;
+use cloud_state::holders::{self, Action};
 use cloud_state::storage::{CephPool, Location};
-use cloud_state::volume::status::is_source_in_use;
 use cloud_state::volume::{
-    AttachmentsBy, FoundImage, Placement, Snapshot, SnapshotsBy, Task, Volume, VolumesBy,
-    is_internal_snapshot,
+    FoundImage, Placement, Snapshot, SnapshotsBy, Task, Volume, VolumesBy, is_internal_snapshot,
 };
 use cloud_state::{Ctx, Halt, Reply, State, Work, WorkResult};
 use http_core::{Answer, Fault, Fields};
@@ -310,11 +309,9 @@ pub fn unmanage_volume(ctx: &Ctx<'_>, state: &mut State, v: &Volume) -> Reply {
     encryption::need_plain(v, "be unmanaged: its key would be lost")?;
     writers::check_settled(v)?;
 
+    let is_held = holders::refusal(state, Action::UnmanageVolume, &v.id, &[]).is_some();
     let all = &mut state.volume;
-    let is_bound = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some()
-        || all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some()
-        || all.exports.get(&v.id).is_some()
-        || is_source_in_use(all, &v.id);
+    let is_bound = is_held || all.snapshots.totals(SnapshotsBy::Volume(&v.id)).count > 0;
     if is_bound || v.task.is_some() || !volumes::is_deletable(v.status) {
         let message = "Invalid volume: To be unmanaged, a volume must be available or in error, and must not be \
                     attached, have snapshots, or be the source of a copy.";

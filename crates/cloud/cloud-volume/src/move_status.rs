@@ -1,7 +1,8 @@
 //! Whether a volume moves, and how its last move has ended. It changes nothing, so every handler may ask.
 
 use cloud_state::State;
-use cloud_state::volume::{DiskRestoresBy, Move, MovePhase, ServerSnapshotsBy, SwapsBy, Tables};
+use cloud_state::holders::is_restoring;
+use cloud_state::volume::{Move, MovePhase, SwapsBy, Tables};
 use host_state::disk_copy::Phase;
 use http_core::Fault;
 
@@ -14,12 +15,6 @@ pub(crate) fn of_volume<'s>(all: &'s Tables, volume: &str) -> Option<&'s Move> {
 /// True while a volume moves to another image. One that is swapped keeps its own.
 pub(crate) fn is_moving(all: &Tables, volume: &str) -> bool {
     all.moves.get(volume).is_some() && all.swaps.get(volume).is_none()
-}
-
-/// True while a restore or its server's rollback holds the volume, and will replace its content.
-pub(crate) fn is_restoring(all: &Tables, volume: &str) -> bool {
-    all.restores.totals(DiskRestoresBy::HeldVolume(volume)).count > 0
-        || all.server_snapshots.totals(ServerSnapshotsBy::HeldDisk(volume)).count > 0
 }
 
 /// Refuses a volume that a restore holds.

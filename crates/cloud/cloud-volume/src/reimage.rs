@@ -5,8 +5,9 @@ use crate::common::lost;
 use crate::{find, move_status, volumes, writers};
 use cloud_api::Accepted;
 use cloud_api::volume::volumes as api;
-use cloud_state::volume::status::is_source_in_use;
-use cloud_state::volume::{AttachmentsBy, Reimage, SnapshotsBy, Status, Task, Volume};
+use cloud_state::compute::ServersBy;
+use cloud_state::holders::Action;
+use cloud_state::volume::{AttachmentsBy, Reimage, Status, Task, Volume};
 use cloud_state::{Ctx, Halt, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -26,11 +27,11 @@ fn check_volume(state: &State, v: &Volume) -> Result<(), Fault> {
         "has several attachments".to_owned()
     } else if v.is_read_only() {
         "is read-only".to_owned()
-    } else if is_source_in_use(all, &v.id) || all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.is_busy)
-    {
-        "is being copied".to_owned()
     } else {
-        return Ok(());
+        // Its one server asks for this by a rebuild, which stops the guest.
+        let server =
+            state.compute.servers.by(ServersBy::Volume(&v.id)).next().map(|server| server.id.clone());
+        return writers::check_holders(state, Action::ReimageVolume, &v.id, server.as_slice());
     };
     Err(Fault::bad_request(format!("Invalid volume: Volume {} cannot be reimaged: it {why}.", v.id)))
 }
@@ -78,6 +79,8 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State, v: Volume, body: api::Reimage) -
     }
 
     state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).try_for_each(|a| check_kept(ctx, state, a))?;
+    writers::check_holders(state, Action::ReimageVolume, &v.id, &[])?;
+
     let reimage = check_reimage(ctx, state, &v.id, &body.image_id)?;
     begin_reimage(state, ctx.now.into(), &v.id, reimage)?;
     Ok(Accepted::EMPTY)

@@ -5,8 +5,8 @@ use crate::common::{flag, invalid, need_admin};
 use crate::moves::{self, own_snapshots};
 use crate::quotas::check_type;
 use crate::{encryption, scheduler, volume_types, writers};
+use cloud_state::holders::Action;
 use cloud_state::storage::Backend;
-use cloud_state::volume::status::is_source_in_use;
 use cloud_state::volume::{
     AttachmentStatus, AttachmentsBy, Move, MovePhase, Placement, SnapshotsBy, Status, Volume, VolumeType,
 };
@@ -62,21 +62,15 @@ pub fn check_attachments(state: &State, v: &Volume, verb: &str) -> Result<(), Fa
 
 /// Refuses snapshots that cannot go to another pool with their volume.
 fn check_snapshots(state: &State, v: &Volume) -> Result<(), Fault> {
-    let snapshots = || state.volume.snapshots.by(SnapshotsBy::Volume(&v.id));
+    let has_snapshots = state.volume.snapshots.totals(SnapshotsBy::Volume(&v.id)).count > 0;
     // An older leader would not keep them from changing during the move.
-    if snapshots().next().is_some() && state.level() < CloudLevel::V3 {
+    if has_snapshots && state.level() < CloudLevel::V3 {
         return Err(refuse(
             v,
             "has snapshots. To move it, delete them, or finalize the upgrade to format level 3.",
         ));
     }
-
-    match snapshots().find(|s| s.is_busy) {
-        Some(s) => {
-            Err(refuse(v, &format!("can move when its snapshot {} is no longer {}.", s.id, s.status.word())))
-        }
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// Takes a volume to another backend. It has the status `meanwhile` until it is there.
@@ -104,9 +98,8 @@ fn go(
 
     check_attachments(state, &v, "move")?;
     check_snapshots(state, &v)?;
-    if is_source_in_use(&state.volume, &v.id) {
-        return Err(refuse(&v, "is being copied. Move it afterwards.").into());
-    }
+    let server = moves::server_of(state, &v.id).map(|server| server.id.clone());
+    writers::check_holders(state, Action::MoveVolume, &v.id, server.as_slice())?;
 
     let m = Move {
         volume: v.id.clone(),

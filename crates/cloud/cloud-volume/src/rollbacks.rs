@@ -1,10 +1,9 @@
 //! A volume's part in the rollback of a server to one of its snapshots. The compute service leads it.
 
 use crate::common::lost;
-use crate::{exports, move_status};
 use cloud_state::compute::Server;
-use cloud_state::volume::status::is_source_in_use;
-use cloud_state::volume::{AttachmentsBy, CopyStatus, SnapshotsBy, Status, Volume};
+use cloud_state::holders::{self, Action, Holder};
+use cloud_state::volume::{CopyStatus, Status, Volume};
 use cloud_state::{State, Timestamp};
 use http_core::Fault;
 
@@ -15,7 +14,7 @@ pub fn obstacle(state: &State, server: &Server, volume: &str, snapshot: &str) ->
         return Some("it was deleted");
     };
     let has_snapshot = all.snapshots.get(snapshot).is_some_and(|s| s.status == CopyStatus::Available);
-    let is_exported = all.exports.get(&volume.id).is_some_and(|export| !export.logins().is_empty());
+    let holder = holders::refusal(state, Action::RollBack, &volume.id, std::slice::from_ref(&server.id));
 
     Some(if volume.project != server.project {
         "it belongs to another project now"
@@ -23,11 +22,11 @@ pub fn obstacle(state: &State, server: &Server, volume: &str, snapshot: &str) ->
         "its volume snapshot was deleted, or is not available"
     } else if server.volumes().all(|id| id != volume.id) {
         "it is no longer attached to this server"
-    } else if all.attachments.totals(AttachmentsBy::Volume(&volume.id)).count > 1 {
+    } else if matches!(holder, Some(Holder::Guest | Holder::Attachment | Holder::Reservation)) {
         "it is also attached elsewhere"
     } else if volume.is_read_only() {
         "it is read-only"
-    } else if is_exported || exports::is_pending(all, &volume.id) {
+    } else if matches!(holder, Some(Holder::Export | Holder::ExportChange)) {
         "it is attached by iSCSI"
     } else {
         return None;
@@ -35,7 +34,7 @@ pub fn obstacle(state: &State, server: &Server, volume: &str, snapshot: &str) ->
 }
 
 /// Keeps all other work away from a volume, and gives its former status.
-/// [`release`](crate::restores::release) ends that.
+/// [`release`](crate::restores::release) ends that. The caller has asked for its holders.
 pub fn hold(state: &mut State, now: Timestamp, id: &str) -> Result<Status, Fault> {
     use Status::{Error, ErrorRestoring, InUse, Reserved};
 
@@ -43,15 +42,8 @@ pub fn hold(state: &mut State, now: Timestamp, id: &str) -> Result<Status, Fault
     let volume = all.volumes.get(id).cloned().ok_or_else(|| lost("Volume", id))?;
     let busy = |why: &str| Fault::conflict(format!("Volume {id} cannot be rolled back while it is {why}."));
 
-    move_status::check_idle(state, id).map_err(|fault| Fault::conflict(fault.message))?;
     if !matches!(volume.status, InUse | Reserved | Error | ErrorRestoring) || volume.task.is_some() {
         return Err(busy(volume.status.word()));
-    }
-
-    // The deletion of a snapshot waits for the rollback's end.
-    let gets_snapshot = all.snapshots.by(SnapshotsBy::Volume(id)).any(|s| s.status == CopyStatus::Creating);
-    if gets_snapshot || is_source_in_use(all, id) {
-        return Err(busy("being copied"));
     }
 
     let before = volume.status;

@@ -6,7 +6,7 @@ use crate::{find, move_status, writers};
 use cloud_api::volume::snapshots::{self as api, NewSnapshot, SnapshotResponse, SnapshotUpdate};
 use cloud_api::{Accepted, Success};
 use cloud_route::Deferred;
-use cloud_state::volume::status::is_source_in_use;
+use cloud_state::holders::{self, Action};
 use cloud_state::volume::{CopyStatus, Metadata, Snapshot, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
@@ -242,7 +242,8 @@ fn check_reported(s: &Snapshot, status: CopyStatus) -> Result<(), Fault> {
 fn unmanage(ctx: &Ctx<'_>, state: &mut State, s: &Snapshot) -> Reply {
     need_admin(ctx, "snapshot_extension:snapshot_unmanage")?;
     let is_at_rest = matches!(s.status, CopyStatus::Available | CopyStatus::Error) && !s.is_busy;
-    if !is_at_rest || s.group_snapshot.is_some() || is_source_in_use(&state.volume, &s.id) {
+    let is_held = holders::refusal(state, Action::UnmanageSnapshot, &s.id, &[]).is_some();
+    if !is_at_rest || s.group_snapshot.is_some() || is_held {
         let message = "Invalid snapshot: To be unmanaged, a snapshot must be available or in error, and must not \
                     be part of a group snapshot or the source of a copy.";
         return Err(Fault::bad_request(message).into());

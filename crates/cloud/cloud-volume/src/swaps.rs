@@ -6,8 +6,8 @@
 
 use crate::retype::{check_attachments, refuse, source};
 use crate::swap_end::set_bond;
-use crate::{encryption, exports, find, move_status, moves, servers};
-use cloud_state::volume::status::is_source_in_use;
+use crate::{encryption, exports, find, move_status, moves, servers, writers};
+use cloud_state::holders::Action;
 use cloud_state::volume::{AttachmentStatus, AttachmentsBy, Move, MovePhase, SnapshotsBy, Swap, Volume};
 use cloud_state::{Ctx, State};
 use http_core::Fault;
@@ -36,8 +36,6 @@ fn check_new(state: &State, old: &Volume, new: &Volume) -> Result<(), Fault> {
     let all = &state.volume;
     let why = if all.snapshots.by(SnapshotsBy::Volume(&new.id)).next().is_some() {
         "has snapshots, which a swap would lose. Delete them, or swap to a new volume."
-    } else if is_source_in_use(all, &new.id) {
-        "is being copied. Swap to it afterwards."
     } else if new.is_read_only() {
         "is read-only."
     } else if exports::is_chosen(all, new) || all.exports.get(&new.id).is_some() {
@@ -45,7 +43,7 @@ fn check_new(state: &State, old: &Volume, new: &Volume) -> Result<(), Fault> {
     } else if new.multiattach && !old.multiattach {
         "is multiattach, and the guest would keep caching its disk. Swap to a volume that is not."
     } else {
-        return Ok(());
+        return writers::check_holders(state, Action::SwapVolume, &new.id, &[]);
     };
     Err(refuse(new, why))
 }

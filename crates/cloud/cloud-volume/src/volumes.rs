@@ -11,6 +11,7 @@ use cloud_api::volume::volumes::{self as api, NewVolume, VolumeResponse, VolumeU
 use cloud_api::{Accepted, Success};
 use cloud_image as image;
 use cloud_route::Deferred;
+use cloud_state::holders::{self, Action};
 use cloud_state::list::Candidates;
 use cloud_state::storage::Backend;
 use cloud_state::volume::status::hold;
@@ -434,9 +435,9 @@ pub fn begin_delete(
         v.group.is_some() || all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.group_snapshot.is_some());
     let has_status = is_deletable(v.status) && !is_moving && !is_grouped;
 
-    let attached = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some();
+    let is_held = holders::refusal(state, Action::DeleteVolume, &v.id, &[]).is_some();
     let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some();
-    if attached || !(has_status || force) || snapshots && !cascade {
+    if is_held || !(has_status || force) || snapshots && !cascade {
         let message = "Invalid volume: Volume status must be available or error or error_restoring or \
                     error_extending or error_managing and must not be migrating, attached, belong to a group, \
                     have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";

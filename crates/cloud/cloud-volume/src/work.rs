@@ -4,11 +4,13 @@
 //! a job that fails is retried, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
-use crate::{exports, half_written, identity, move_status, moves, sharing};
+use crate::{exports, half_written, identity, moves, sharing};
 use cloud_state::compute::Imported;
 use cloud_state::feed::Changes;
+use cloud_state::holders::{self, Action};
+use cloud_state::image::Image;
 use cloud_state::jobs::{self, Job, JobOutcome, JobUpdate};
-use cloud_state::volume::status::{free, is_source_in_use, settle};
+use cloud_state::volume::status::{free, settle};
 use cloud_state::volume::{
     AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Origin, RestoreKeys, Saved, ServerSnapshotsBy,
     Snapshot, SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumeJob, VolumesBy,
@@ -46,25 +48,36 @@ fn content(all: &Tables, origin: &Origin) -> Option<Content> {
     })
 }
 
-fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<VolumeJob> {
+/// The action that a task is, if it destroys the volume's content.
+fn action_of(task: &Task) -> Option<Action> {
+    match task {
+        Task::Revert(_) => Some(Action::RevertVolume),
+        Task::Restore(_) => Some(Action::RestoreVolume),
+        Task::Reimage(_) => Some(Action::ReimageVolume),
+        Task::Delete => Some(Action::DeleteVolume),
+        Task::Create(_) | Task::Extend(_) | Task::Manage(_) => None,
+    }
+}
+
+fn of_one(state: &State, v: &Volume) -> Option<VolumeJob> {
+    let task = v.task.as_ref()?;
+    if action_of(task).is_some_and(|action| holders::must_wait(state, action, &v.id)) {
+        return None;
+    }
+
+    let all = &state.volume;
     let volume = all.locate(&v.id, &v.placement)?;
     let layout = all.backend(&v.placement)?.layout;
     let key = v.encryption.clone();
     let is_encrypted = v.encryption.is_some();
-    Some(match v.task.as_ref()? {
-        // A gateway may still write for an attachment that has ended.
-        Task::Revert(_) | Task::Restore(_) | Task::Reimage(_) | Task::Delete
-            if exports::is_pending(all, &v.id) =>
-        {
-            return None;
-        }
+    Some(match task {
         Task::Create(origin) => VolumeJob::Create {
             volume,
             size: v.size,
             content: content(all, origin)?,
             key,
             layout,
-            shared: v.multiattach && level >= CloudLevel::V2,
+            shared: v.multiattach && state.level() >= CloudLevel::V2,
         },
         Task::Reimage(origin) => {
             let Content::Image(file, packing) = content(all, origin)? else { return None };
@@ -92,51 +105,46 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<VolumeJob> {
             size: v.size,
             shared: v.multiattach,
         },
-        // (Others are being made of it.)
-        Task::Delete if is_source_in_use(all, &v.id) => return None,
         Task::Delete => VolumeJob::Delete { volume },
     })
 }
 
-fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<VolumeJob> {
+fn of_snapshot(state: &State, s: &Snapshot) -> Option<VolumeJob> {
+    let all = &state.volume;
     let volume = all.location(&s.volume)?;
     let snapshot = s.id.clone();
 
     // (Who deletes a volume removes its snapshots, too.)
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
-    let is_refilled = all
-        .volumes
-        .get(&s.volume)
-        .is_some_and(|v| matches!(v.task, Some(Task::Restore(_) | Task::Reimage(_))));
     match s.status {
-        // A deletion waits for the image that the volume ends up in.
-        _ if is_going || !s.is_busy || move_status::is_moving(all, &s.volume) => None,
-        _ if move_status::is_restoring(all, &s.volume) => None,
+        _ if is_going || !s.is_busy => None,
         // Its server's task takes it, together with those of the other disks.
         _ if all.server_snapshots.totals(ServerSnapshotsBy::Taking(&s.id)).count > 0 => None,
         CopyStatus::Creating => Some(match s.found_as.clone() {
             Some(found_as) => VolumeJob::ManageSnapshot { volume, found_as, snapshot },
             None => VolumeJob::Snapshot { volume, snapshot },
         }),
-        // The volume's staging image may have a copy of it already.
-        _ if is_refilled => None,
-        _ => (!is_source_in_use(all, &s.id)).then_some(VolumeJob::Unsnapshot { volume, snapshot }),
+        _ if holders::must_wait(state, Action::DeleteSnapshot, &s.id) => None,
+        _ => Some(VolumeJob::Unsnapshot { volume, snapshot }),
     }
 }
 
-fn of_backup(all: &Tables, b: &Backup) -> Option<VolumeJob> {
+fn of_backup(state: &State, b: &Backup) -> Option<VolumeJob> {
+    let all = &state.volume;
     match b.status {
         _ if !b.is_busy => None,
         CopyStatus::Creating => Some(VolumeJob::Backup(all.location(&b.volume)?, saved(all, b))),
-        _ => (!is_source_in_use(all, &b.id)).then(|| VolumeJob::Unbackup(saved(all, b))),
+        _ if holders::must_wait(state, Action::DeleteBackup, &b.id) => None,
+        _ => Some(VolumeJob::Unbackup(saved(all, b))),
     }
 }
 
 /// See [`cloud_state::Service::jobs`].
 pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
-    // Its jobs depend on each other's records, and on the commit of an import.
+    // Its jobs depend on each other's records, on uploads, and on the commit of an import.
     if !changes.is_all
         && changes.of::<Imported>().next().is_none()
+        && changes.of::<Image>().next().is_none()
         && changes.under("volume/").next().is_none()
     {
         return JobUpdate::NONE;
@@ -147,8 +155,7 @@ pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
         Some(Job { key: format!("{kind}/{id}"), spec: jobs::JobSpec::Volume(spec?) })
     };
 
-    let volumes =
-        all.volumes.by(VolumesBy::Busy).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
+    let volumes = all.volumes.by(VolumesBy::Busy).filter_map(|v| job("volume", &v.id, of_one(state, v)));
     let volumes =
         volumes.chain(sharing::desired_jobs(state).filter_map(|(id, spec)| job("volume", id, Some(spec))));
     let volumes =
@@ -156,8 +163,8 @@ pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
     let volumes = volumes.chain(all.restores.iter().filter_map(|r| job("restore", &r.id, r.job())));
 
     let snapshots =
-        all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
-    let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
+        all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(state, s)));
+    let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(state, b)));
     let tags = identity::desired_jobs(state).filter_map(|(id, spec)| job("tag", id, Some(spec)));
     let sweep = job("volumes", "sweep", Some(VolumeJob::Sweep));
     JobUpdate::All(
@@ -165,12 +172,24 @@ pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
     )
 }
 
+/// The job that a volume, snapshot or backup wants under this key.
+fn desired_job(state: &State, key: &str) -> Option<VolumeJob> {
+    let all = &state.volume;
+    match key.split_once('/')? {
+        ("volume", id) => of_one(state, all.volumes.get(id)?),
+        ("snapshot", id) => of_snapshot(state, all.snapshots.get(id)?),
+        ("backup", id) => of_backup(state, all.backups.get(id)?),
+        _ => None,
+    }
+}
+
 /// See [`cloud_state::Service::finished`].
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     let jobs::JobSpec::Volume(spec) = &job.spec else { return };
     moves::finished(state, now.into(), job, outcome);
 
-    let level = state.level();
+    // A record that wants something else by now does not get this result.
+    let is_wanted = desired_job(state, &job.key).as_ref() == Some(spec);
     let all = &mut state.volume;
     let now = Timestamp::from(now);
     all.gone.remove_all(|_| true);
@@ -189,26 +208,21 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
         _ => End::Done,
     };
 
-    // (A record that wants something else by now does not get this result.)
     match kind {
-        "volume" => {
-            if let Some(v) =
-                all.volumes.get(id).filter(|v| of_one(level, all, v).as_ref() == Some(spec)).cloned()
-            {
+        "volume" if is_wanted => {
+            if let Some(v) = all.volumes.get(id).cloned() {
                 let end = end(v.since);
                 volume_ended(all, now, v, end);
             }
         }
-        "snapshot" => {
-            let s = all.snapshots.get(id).filter(|s| of_snapshot(all, s).as_ref() == Some(spec));
-            if let Some(s) = s.cloned() {
+        "snapshot" if is_wanted => {
+            if let Some(s) = all.snapshots.get(id).cloned() {
                 let end = end(s.since);
                 snapshot_ended(all, now, s, end);
             }
         }
-        "backup" => {
-            if let Some(b) = all.backups.get(id).filter(|b| of_backup(all, b).as_ref() == Some(spec)).cloned()
-            {
+        "backup" if is_wanted => {
+            if let Some(b) = all.backups.get(id).cloned() {
                 let end = end(b.since);
                 backup_ended(all, now, b, end);
             }
@@ -322,7 +336,8 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
 
 /// A restore has ended. Its backup is available again, unless another one reads it.
 pub(crate) fn release_backup(all: &mut Tables, backup: &str) {
-    let is_free = |b: &&Backup| b.status == CopyStatus::Restoring && !is_source_in_use(all, backup);
+    let is_free =
+        |b: &&Backup| b.status == CopyStatus::Restoring && !holders::has_reading_volume(all, backup);
     if let Some(b) = all.backups.get(backup).filter(is_free).cloned() {
         all.save(Backup { status: CopyStatus::Available, ..b });
     }

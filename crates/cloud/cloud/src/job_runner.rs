@@ -2,9 +2,10 @@
 
 use crate::disks::fence::check_closed;
 use crate::disks::fence::fence;
+use crate::disks::holders::{self, Action};
 use crate::disks::{
-    Fail, Stop, backups, exports, files, hosts, identity, manage, moves, overwrite, remove, replace, revert,
-    rights, server_snapshots, servers, volumes,
+    Fail, Stop, backups, exports, files, hosts, identity, manage, moves, overwrite, replace, revert, rights,
+    server_snapshots, servers, volumes,
 };
 use crate::downloads::{Downloads, download};
 use crate::fencing::{Fencing, Leadership};
@@ -191,7 +192,11 @@ impl JobRunner {
                 return Ok(if is_stored { JobOutcome::Later(WATCH) } else { JobOutcome::Done });
             }
             O::Delete { image } => {
-                leader.run([&store.pool], async move |[images]| remove(&images, &image).await).await?;
+                leader
+                    .run([&store.pool], async move |[images]| {
+                        holders::delete(&images, &image, Action::DeleteImage).await
+                    })
+                    .await?;
                 return Ok(JobOutcome::Done);
             }
             O::Empty { image } => {
@@ -395,7 +400,9 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
             leader.run([&pool], async move |[pool]| replace(&pool, &image, &staging, &staging_id).await).await
         }
         O::Delete { volume: Location { pool, image } } => {
-            leader.run([&pool], async move |[pool]| remove(&pool, &image).await).await
+            leader
+                .run([&pool], async move |[pool]| holders::delete(&pool, &image, Action::DeleteVolume).await)
+                .await
         }
         O::Snapshot { volume: Location { pool, image }, snapshot } => {
             leader.run([&pool], async move |[pool]| volumes::snapshot(&pool, &image, &snapshot).await).await

@@ -8,7 +8,7 @@ use backup_core::{BlobKind, CHUNK_BYTES, Disk, Id, Node};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use rados::{Local, Pool};
-use rbd::{LocalImage, directory, names};
+use rbd::LocalImage;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -21,13 +21,6 @@ pub async fn pool(rados: &Local, name: &str) -> anyhow::Result<Pool<Local>> {
     let pool =
         Pool::open(rados.clone(), pool).await.with_context(|| format!("cannot open the pool {pool}"))?;
     Ok(pool.in_namespace(namespace.to_owned()))
-}
-
-/// Fails unless an image exists, and nobody has it open.
-pub async fn check_unused(pool: &Pool<Local>, name: &str) -> anyhow::Result<()> {
-    let id = directory::id_of(pool, name).await.with_context(|| format!("cannot open {name}"))?;
-    ensure!(pool.watchers(names::header(&id)).await?.is_empty(), "{name} is in use: stop its server first");
-    Ok(())
 }
 
 /// Works on each of so many chunks, several at a time. After a failure it begins no more, but lets the others

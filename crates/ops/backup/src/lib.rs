@@ -12,6 +12,7 @@ pub mod disks;
 pub mod file_system;
 mod folder;
 pub mod guest_files;
+pub mod holders;
 mod in_flight;
 mod limits;
 mod listing;

@@ -2,6 +2,7 @@
 //! other images. [`backup_core::swap`] decides the steps.
 
 use crate::disks::{SNAPSHOT_PREFIX, each_chunk};
+use crate::holders::{self, Action};
 use backup_core::swap::{self, Name, Observed, Step};
 use backup_core::{CHUNK_BYTES, chunks};
 use rados::{Errno, Local, Pool, Rados};
@@ -17,8 +18,6 @@ pub const FORMER_KEPT_DAYS: u64 = 7;
 const FORMER_KEPT: Duration = Duration::from_secs(FORMER_KEPT_DAYS * 86_400);
 /// The wait for others to close an image. It outlasts the watch of a dead client.
 const CLOSE_WAIT: Duration = Duration::from_secs(40);
-/// The tag of RBD's own exclusive lock. Others are set by `rbd lock add`.
-const INTERNAL_LOCK: &[u8] = b"internal";
 
 /// Why an image was not replaced.
 #[derive(Debug)]
@@ -77,8 +76,7 @@ impl Former {
         let Some(id) = unless_missing(directory::id_of(pool, name).await)? else { return Ok(None) };
         let Some(header) = unless_missing(Header::load(pool, &id, true).await)? else { return Ok(None) };
 
-        let is_mirrored = header.snaps.values().any(|snap| snap.info.namespace.kind == snap_ns::MIRROR);
-        let is_overwritten = is_mirrored || header.group.is_some();
+        let is_overwritten = holders::is_mirrored(&header) || header.group.is_some();
         Ok(Some(Former { id, is_overwritten, header, name: name.to_owned() }))
     }
 
@@ -87,46 +85,31 @@ impl Former {
         users_snapshots(&self.header).filter(|_| !self.is_overwritten)
     }
 
-    /// Refuses an image that others use, or that cannot be written.
-    pub async fn check_free(&self, pool: &Pool<Local>) -> Result<(), Error> {
-        let lock = &self.header.lock;
-        let why = if self.header.migration.is_some() {
-            "is being migrated: commit or abort that first"
-        } else if self.header.has(feature::NON_PRIMARY) {
-            "is a mirrored copy: restore the primary image, or promote this one"
-        } else if self.header.has(feature::JOURNALING) {
-            "has a journal, which loligo does not write: disable the feature journaling"
-        } else if !lock.lockers.is_empty() && lock.tag != INTERNAL_LOCK {
-            "is locked: see `rbd lock ls`"
-        } else if self.is_open(pool).await? {
-            "is in use: stop its server first"
-        } else {
-            return Ok(());
-        };
-        Err(Error::Refused(format!("{} {why}", self.name)))
-    }
-
-    async fn is_open(&self, pool: &Pool<Local>) -> Result<bool, Errno> {
-        let watchers = pool.watchers(names::header(&self.id)).await?;
-        if watchers.is_empty() {
-            return Ok(false);
-        }
-
-        // Mirror daemons only read a primary image. They are known by their watch of the pool's mirroring.
-        let daemons = match pool.watchers(names::MIRRORING).await {
-            Err(Errno::ENOENT | Errno::EPERM) => Vec::new(),
-            daemons => daemons?,
-        };
-        Ok(watchers.iter().any(|watcher| daemons.iter().all(|daemon| daemon.name != watcher.name)))
+    /// Refuses an image that others hold against this action, or that cannot be written.
+    pub async fn check_free(&self, pool: &Pool<Local>, action: Action) -> Result<(), Error> {
+        self.free_within(pool, action, Duration::ZERO).await
     }
 
     /// As [`Former::check_free`], but a backup that takes its snapshot just now does not fail a restore.
-    pub async fn await_free(&self, pool: &Pool<Local>) -> Result<(), Error> {
+    pub async fn await_free(&self, pool: &Pool<Local>, action: Action) -> Result<(), Error> {
+        self.free_within(pool, action, CLOSE_WAIT).await
+    }
+
+    async fn free_within(&self, pool: &Pool<Local>, action: Action, limit: Duration) -> Result<(), Error> {
+        let refuse = |why: &str| Err(Error::Refused(format!("{} {why}", self.name)));
+
         let began = Instant::now();
-        while self.is_open(pool).await? && began.elapsed() < CLOSE_WAIT {
+        while let Some(obstacle) = holders::obstacle_by_id(pool, &self.id, action).await? {
+            if obstacle.is_final || began.elapsed() >= limit {
+                return refuse(obstacle.holder.reason());
+            }
             sleep(Duration::from_millis(250)).await;
         }
-        self.check_free(pool).await
+
+        if self.header.has(feature::JOURNALING) {
+            return refuse("has a journal, which loligo does not write: disable the feature journaling");
+        }
+        Ok(())
     }
 
     /// True if a copy of this staging image into the image has begun.
@@ -274,7 +257,7 @@ pub async fn replace(
         // A copy that has begun must end, whoever has opened the image since.
         let has_begun = former.is_being_overwritten_by(staging_id);
         if !has_begun {
-            former.await_free(pool).await?;
+            former.await_free(pool, Action::RestoreInPlace).await?;
         }
         if has_begun || former.is_overwritten {
             let copied = overwrite(pool, &former, staging_id).await;

@@ -5,6 +5,7 @@ use crate::cloud::{self, Disk, Resource};
 use crate::jobs::backups::with_images;
 use crate::lost_snapshots::{self, LostSnapshot};
 use backup::disks::pool;
+use backup::holders::{self, Action};
 use cloud_api::compute::actions::ResetTarget;
 use cloud_client::{Api, ServerAction, VolumeAction};
 use rados::Errno;
@@ -203,9 +204,8 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
         Finding::Unrecorded(name, image) => {
             let pool = pool(&cluster.rados, name).await?;
 
-            // A move that was interrupted has left the image listed, but its name opens nothing.
-            if directory::id_of(&pool, image).await != Err(Errno::ENOENT) {
-                backup::disks::check_unused(&pool, image).await?;
+            if let Some(obstacle) = holders::obstacle(&pool, image, Action::TrashStray).await? {
+                anyhow::bail!("{image} {}", obstacle.holder.reason());
             }
             return match directory::trash_move(&pool, image, TRASH_DELAY).await {
                 Err(Errno::ENOENT) => Ok(()),

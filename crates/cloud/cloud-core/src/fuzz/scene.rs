@@ -97,8 +97,10 @@ pub struct Scene {
     pub names: BTreeMap<String, String>,
     /// The host reaches each desired state at once.
     pub has_agent: bool,
-    /// Each job ends at once. Otherwise it goes on for ever.
+    /// Each job ends at once. Otherwise it goes on until [`Scene::end_job`].
     pub runs_jobs: bool,
+    /// The jobs that have begun while `runs_jobs` was off, with their numbers.
+    pub open_jobs: Vec<(u64, JobSpec)>,
     /// The jobs for servers' disks that were run.
     pub disk_jobs: Vec<DiskJob>,
     /// What the inspector says of each upload.
@@ -122,6 +124,7 @@ impl Default for Scene {
             names: FURNISHED.1.clone(),
             has_agent: true,
             runs_jobs: true,
+            open_jobs: Vec::new(),
             disk_jobs: Vec::new(),
             refusal: None,
             count: FURNISHED.2,
@@ -159,6 +162,19 @@ impl Scene {
         Scene { cloud: self.cloud.with_state(state), ..self }
     }
 
+    /// Another cloud with the same resources, whose jobs begin anew.
+    pub fn fork(&self) -> Scene {
+        Scene {
+            cloud: serving(Stored::new()).with_state(self.state().clone()),
+            keys: None,
+            names: self.names.clone(),
+            open_jobs: Vec::new(),
+            disk_jobs: Vec::new(),
+            refusal: self.refusal.clone(),
+            ..*self
+        }
+    }
+
     fn furnish(keys: Stored) -> Scene {
         let mut s = Scene {
             cloud: serving(keys.clone()),
@@ -166,6 +182,7 @@ impl Scene {
             names: BTreeMap::new(),
             has_agent: false,
             runs_jobs: true,
+            open_jobs: Vec::new(),
             disk_jobs: Vec::new(),
             refusal: None,
             count: 0,
@@ -378,13 +395,26 @@ impl Scene {
         self.answer(self.request("admin", &format!("POST /compute/agents/node/told {report}")));
     }
 
-    /// Every password is right, and every job works.
+    /// Ends one of [`Scene::open_jobs`].
+    pub fn end_job(&mut self, number: u64, outcome: JobOutcome) {
+        self.handle(CloudEvent::JobDone(number, outcome));
+    }
+
+    /// The leader looks at all its records, as it does every few seconds.
+    pub fn tick(&mut self) {
+        self.handle(CloudEvent::Tick([9; 32]));
+    }
+
     fn answer(&mut self, mut request: Request) -> Answer {
         self.count += 1;
         request.random[..8].copy_from_slice(&self.count.to_le_bytes());
+        self.handle(CloudEvent::Request(self.count, request))
+    }
 
+    /// Every password is right, and every job works.
+    fn handle(&mut self, event: CloudEvent) -> Answer {
         let now = NOW + Duration::from_millis(self.count);
-        let mut events = VecDeque::from([Event::Own(CloudEvent::Request(self.count, request))]);
+        let mut events = VecDeque::from([Event::Own(event)]);
         let mut answer = Answer::empty(304);
         while let Some(event) = events.pop_front() {
             for effect in self.cloud.handle(now, event) {
@@ -444,6 +474,9 @@ impl Scene {
                             _ => JobOutcome::Done,
                         };
                         events.push_back(Event::Own(CloudEvent::JobDone(number, outcome)));
+                    }
+                    Effect::Own(CloudEffect::Job(JobTransition::Begin(number, spec))) => {
+                        self.open_jobs.push((number, spec));
                     }
                     _ => {}
                 }

@@ -164,7 +164,7 @@ fn format_level_1_has_only_the_default_backend() {
 }
 
 #[test]
-fn an_image_of_a_volume_that_has_gone_does_not_wait_for_ever() {
+fn a_deletion_that_waits_for_an_image_goes_on_when_the_image_fails() {
     let mut w = world(1);
     let mut s = Store::new(1);
     let c = Client::new(&mut w, "c");
@@ -178,8 +178,12 @@ fn an_image_of_a_volume_that_has_gone_does_not_wait_for_ever() {
     let JobTransition::Begin(number, _) = turn else { panic!("{turn:?}") };
     admin(&mut w, Post, &action, json!({"os-force_delete": {}}));
     s.settle(&mut w);
-    w.event(member, Event::Own(CloudEvent::JobDone(number, JobOutcome::Done)));
+    assert!(s.volumes.contains_key(&volume));
+
+    let failure = JobOutcome::Failed { why: "the pool is gone".into(), again: false };
+    w.event(member, Event::Own(CloudEvent::JobDone(number, failure)));
     s.settle(&mut w);
+    assert!(s.volumes.is_empty());
     assert!(w.members[0].state().image.images.is_empty());
 }
 

@@ -16,6 +16,7 @@ mod empty_fields;
 mod external_dns;
 mod golden;
 mod guests;
+mod holders;
 mod identity_policy;
 mod image_data;
 mod image_policy;

@@ -200,6 +200,10 @@ impl Row for Image {
             entries.add(ImagesBy::Ticket(ticket));
         }
 
+        if let Some(Writer::Copy { volume: disk } | Writer::Disk { disk }) = &self.writer {
+            entries.add(ImagesBy::Source(disk));
+        }
+
         if let Some(server) = self.properties.get("instance_uuid").and_then(Value::as_str) {
             entries.add(ImagesBy::Server(&self.owner, server)).rank(self.created.as_micros());
         }
@@ -224,6 +228,8 @@ pub enum ImagesBy<'a> {
     Busy,
     /// The ticket of an upload.
     Ticket(&'a str),
+    /// Those that are being made of this volume, or of this disk of a server.
+    Source(&'a str),
     /// A project's images of a server, ranked by creation.
     Server(&'a str, &'a str),
     /// A project's. The sums: bytes stored, bytes staged, and images whose files are arriving.

@@ -1,8 +1,6 @@
 //! Statuses that follow from other records.
 
-use super::rows::{
-    AttachmentStatus, AttachmentsBy, Backup, BackupsBy, CopyStatus, Status, Tables, Volume, VolumesBy,
-};
+use super::rows::{AttachmentStatus, AttachmentsBy, Backup, CopyStatus, Status, Tables, Volume};
 use crate::timestamp::Timestamp;
 
 /// The status that a volume has by its attachments. Others, like `extending`, are not touched.
@@ -28,11 +26,6 @@ pub fn settle(all: &mut Tables, now: Timestamp, volume: &str) {
         let v = Volume { status, updated: Some(now), ..v.clone() };
         all.save(v);
     }
-}
-
-/// True while something is being made of this image, snapshot, volume or backup.
-pub fn is_source_in_use(all: &Tables, id: &str) -> bool {
-    all.volumes.totals(VolumesBy::Source(id)).count + all.backups.totals(BackupsBy::Source(id)).count > 0
 }
 
 /// A volume is not read any more.

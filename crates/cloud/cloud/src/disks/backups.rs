@@ -7,6 +7,7 @@
 //! differences when the volume has lost the snapshot of the backup before.
 
 use super::budget::Budget;
+use super::holders::{self, Action};
 use super::overwrite::{refill, resume};
 use super::unpack::{PIECE, changed};
 use super::{
@@ -319,13 +320,15 @@ pub async fn restore(
                 _ => Ok(()),
             }
         };
-        refill(of_volumes, volume, &from.backup, fill).await
+        refill(of_volumes, volume, &from.backup, Action::RestoreVolume, fill).await
     })
     .await
 }
 
 /// Removes a backup. Others of the same image stay.
 pub async fn unbackup<R: Host>(backups: Pool<R>, c: &Saved) -> Result<(), Fail> {
+    holders::check_deletion(&backups, &c.base, Action::DeleteBackup).await?;
+
     let strip = async |base: &Image<R>| {
         remove_snap(base, &c.mark).await?;
         Ok(base.snaps().await.at(&c.base)?.is_empty())

@@ -1,5 +1,6 @@
 //! The tag by which an image with a reusable name is known as a volume's ([`cloud_core::volume::identity`]).
 
+use super::holders::{self, Action};
 use super::volumes::NewImage;
 use super::{At, Fail, build, forced, forget_name, id, move_to_trash, remove_leftovers};
 use cloud_core::volume::{VolumeJob, image_bytes};
@@ -73,7 +74,10 @@ pub async fn remove<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result
     remove_leftovers(pool, name).await?;
 
     match look_up(pool, name, volume).await.at(name)? {
-        Lookup::Own(image_id) => move_to_trash(pool, name, &image_id).await,
+        Lookup::Own(image_id) => {
+            holders::check_deletion(pool, name, Action::DeleteVolume).await?;
+            move_to_trash(pool, name, &image_id).await
+        }
         Lookup::Missing => forget_name(pool, name).await,
         Lookup::Foreign => {
             tracing::warn!("image {name} is not removed: it is not that of volume {volume}");

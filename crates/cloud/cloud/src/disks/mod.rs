@@ -13,6 +13,7 @@ mod encryption;
 pub mod exports;
 pub mod fence;
 pub mod files;
+pub mod holders;
 pub mod hosts;
 pub mod identity;
 mod intake;

@@ -1,23 +1,36 @@
 //! The image that a volume moves to: a copy, or an empty one for QEMU to fill. It has the volume's snapshots.
 
 use super::budget::Budget;
+use super::fence::check_closed;
+use super::holders::{self, Action};
 use super::unpack::{PIECE, changed};
 use super::volumes::{NewImage, change, share, snap_name, take};
-use super::{At, Fail, Stop, backups, build, open_at, with};
+use super::{At, Fail, Stop, backups, build, check_snap_remains, open_at, with};
 use cloud_core::storage::Layout;
 use cloud_core::volume::{CopyPurpose, is_internal_snapshot};
 use rados_core::{Host, Pool};
-use rbd_core::{Image, Open, names, sync};
+use rbd_core::{Image, Open, sync};
 use types::Errno;
 use types::rbd::snap_ns;
 
 /// Pieces that are in flight at a time.
 const AT_ONCE: usize = 4;
 
-/// Fails while any client has the image open for writing. A dead one's watch ends within a minute.
-async fn check_closed<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fail> {
-    let watchers = image.pool().watchers(names::header(image.id())).await.at(name)?;
-    if watchers.is_empty() { Ok(()) } else { Err(Fail::later(format!("a client has image {name} open"))) }
+/// Fails while something holds the image that will be discarded, or may write to the one that is copied.
+async fn check_holders<R: Host>(
+    [from, to]: [&Pool<R>; 2],
+    old: &str,
+    with_data: bool,
+    purpose: &CopyPurpose,
+) -> Result<(), Fail> {
+    match purpose {
+        CopyPurpose::Move { .. } if with_data => holders::check(from, old, Action::MoveVolume).await,
+        CopyPurpose::Move { .. } => holders::check_beside_guest(from, old, Action::MoveVolume).await,
+        CopyPurpose::Swap { replaces } => {
+            holders::check(to, replaces, Action::SwapVolume).await?;
+            if with_data { check_closed(from, old).await } else { Ok(()) }
+        }
+    }
 }
 
 async fn open_to_read<R: Host>(pool: &Pool<R>, name: &str) -> Result<Image<R>, Fail> {
@@ -70,7 +83,10 @@ async fn copy_snapshots<R: Host>(
     stop: &Stop,
 ) -> Result<(), Fail> {
     for snap in snapshots {
-        let copy = async |from: &Image<R>| make_equal(from, to, stop).await.at(snap);
+        let copy = async |from: &Image<R>| {
+            make_equal(from, to, stop).await.at(snap)?;
+            check_snap_remains(from).await
+        };
         with(open_at(pool, old, snap).await?, copy).await?;
         take(to, snap).await?;
     }
@@ -107,9 +123,7 @@ pub async fn copy<R: Host>(
 
         build(to, new, async |name: &str| {
             let target = NewImage { pool: to, name, bytes: source.size(), order: layout.order };
-            if with_data {
-                check_closed(source, old).await?;
-            }
+            check_holders([from, to], old, with_data, purpose).await?;
 
             if with_data && snapshots.is_empty() {
                 target.copy(source, None, stop).await?;
@@ -128,7 +142,7 @@ pub async fn copy<R: Host>(
                 .await?;
             }
 
-            if with_data { check_closed(source, old).await } else { Ok(()) }
+            check_holders([from, to], old, with_data, purpose).await
         })
         .await
     })

@@ -5,6 +5,7 @@
 //! whatever becomes of this process or of the source. The former image goes to the trash, and from there like
 //! a deleted one.
 
+use super::holders::{self, Action};
 use super::volumes::change;
 use super::{At, CLONE_SNAP, DELETED, Fail, discard, forced, id, remove_snap, staging_name};
 use backup::StagingImage;
@@ -39,8 +40,8 @@ async fn find(pool: &Pool<Local>, name: &str) -> Result<Former, Fail> {
 }
 
 /// Fails while others use a disk that is to be overwritten in place.
-pub(super) async fn check_free(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
-    find(pool, name).await?.check_free(pool).await.or_else(|e| failure(e, name))
+pub(super) async fn check_free(pool: &Pool<Local>, name: &str, action: Action) -> Result<(), Fail> {
+    find(pool, name).await?.check_free(pool, action).await.or_else(|e| failure(e, name))
 }
 
 async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
@@ -82,7 +83,7 @@ async fn abort_copy(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<
         Content::Diverged => return Ok(()),
         Content::Copied => {}
         Content::Partial => {
-            former.check_free(pool).await.or_else(|e| failure(e, name))?;
+            former.check_free(pool, Action::RevertVolume).await.or_else(|e| failure(e, name))?;
             let roll_back =
                 async |volume: &Image<Local>| volume.snap_rollback(&undo, |_, _| ()).await.at(name);
             change(pool, name, roll_back).await?;
@@ -131,7 +132,13 @@ pub async fn rebuild(
     make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
     settle(pool, name).await?;
-    let staging_id = make_staging_image(pool, name, make).await?;
+    holders::check(pool, name, Action::RebuildDisk).await?;
+
+    let make_and_check = async |new_image: &str| {
+        make(new_image).await?;
+        holders::check(pool, name, Action::RebuildDisk).await
+    };
+    let staging_id = make_staging_image(pool, name, make_and_check).await?;
     swap(pool, name, &staging_id).await
 }
 
@@ -198,10 +205,11 @@ pub async fn refill(
     pool: &Pool<Local>,
     name: &str,
     source: &str,
+    action: Action,
     fill: impl AsyncFnOnce(&Image<Local>) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
     let former = find(pool, name).await?;
-    former.await_free(pool).await.or_else(|e| failure(e, name))?;
+    former.await_free(pool, action).await.or_else(|e| failure(e, name))?;
     let make = async |new_image: &str| {
         imitate(pool, new_image, &former).await?;
         change(pool, new_image, fill).await?;
@@ -213,7 +221,7 @@ pub async fn refill(
         }
 
         // What is in the way shows here, so that the staging image is discarded.
-        former.await_free(pool).await.or_else(|e| failure(e, name))?;
+        former.await_free(pool, action).await.or_else(|e| failure(e, name))?;
         let present = find(pool, name).await?;
         if present.id != former.id {
             return Err(Fail::never(format!("another image has taken the name {name}")));

@@ -3,6 +3,7 @@
 //! It works in place. From before its first write until after its last, an undo snapshot has the volume's
 //! former content. So a volume without that snapshot is whole, and one with it can be made whole.
 
+use super::holders::Action;
 use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
 use super::{At, Fail, GIB, ensure_snap, forced, open, remove_snap, with};
@@ -28,7 +29,7 @@ pub async fn revert(
     }
 
     // A snapshot would take the exclusive lock from a writer, and a shared volume has no such lock.
-    check_free(pool, volume).await?;
+    check_free(pool, volume, Action::RevertVolume).await?;
     change(&forced(pool), volume, async |image: &Image<Local>| ensure_snap(image, undo_snapshot).await)
         .await?;
 
@@ -55,7 +56,7 @@ pub async fn undo(pool: &Pool<Local>, volume: &str, undo_snapshot: &str) -> Resu
     let pool = &forced(pool);
 
     if has_snapshot(pool, volume, undo_snapshot).await? {
-        check_free(pool, volume).await?;
+        check_free(pool, volume, Action::RevertVolume).await?;
         let roll_back = async |image: &Image<Local>| {
             image.snap_rollback(undo_snapshot, |_, _| ()).await.at("bringing the former content back")
         };

@@ -3,6 +3,7 @@
 //! A rollback works in place, so it copies nothing and keeps newer snapshots. Until it has ended on all
 //! disks, the snapshot [`UNDO_SNAPSHOT`] has the former content of each.
 
+use super::holders::Action;
 use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
 use super::{At, Fail, Stop, open, remove_snap, with};
@@ -124,7 +125,7 @@ async fn has_any_undo_snapshot(disks: &[Disk]) -> Result<bool, Fail> {
 
 async fn prepare(disk: &Disk) -> Result<(), Fail> {
     let Disk { pool, image: name, snapshot } = disk;
-    check_free(pool, name).await?;
+    check_free(pool, name, Action::RollBack).await?;
 
     let keep_content = async |image: &Image<Local>| {
         size_at(image, snapshot)?;

@@ -1,5 +1,6 @@
 //! Disks that go with servers: images of Nova's pool, with the names that Nova gives them.
 
+use super::holders::{self, Action};
 use super::overwrite::rebuild;
 use super::volumes::NewImage;
 use super::{At, Fail, Stop, build, ensure_snap, mkfs, open, remove, remove_snap, with};
@@ -28,6 +29,7 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
             with(open(&vms, &name).await?, async |disk: &Image<Local>| grow(disk, bytes).await).await
         }
         DiskJob::GoBack { name, not_before } => {
+            holders::check(&vms, &name, Action::RevertResize).await?;
             let go_back = async |disk: &Image<Local>| go_back(disk, &name, not_before).await;
             with(open(&vms, &name).await?, go_back).await
         }
@@ -44,7 +46,7 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
         }
         DiskJob::Remove(names) => {
             for name in &names {
-                remove(&vms, name).await?;
+                holders::delete(&vms, name, Action::DeleteDisk).await?;
             }
             Ok(())
         }

@@ -1,5 +1,6 @@
 //! Volumes and their snapshots: `volume-<id>@snapshot-<id>` in their backend's pool.
 
+use super::holders::Action;
 use super::overwrite::refill;
 use super::unpack::{PIECE, Zeros, changed, unpack};
 use super::{At, CLONE_SNAP, Fail, Stop, build, defaults, encryption, open, open_at, remove_snap, with};
@@ -209,7 +210,7 @@ pub async fn reimage(
     const AT_ONCE: usize = 8;
 
     with(open_at(images, image, IMAGE_SNAP).await?, async |file: &Image<Local>| {
-        refill(pool, name, image, async |new_image: &Image<Local>| {
+        refill(pool, name, image, Action::ReimageVolume, async |new_image: &Image<Local>| {
             let erase = async |piece: u64| {
                 stop.check()?;
                 new_image.write_zeroes(piece * PIECE, PIECE.min(new_image.size() - piece * PIECE)).await

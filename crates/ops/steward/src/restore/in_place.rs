@@ -9,6 +9,7 @@ use super::plan::{Plan, Refused, Request, Target};
 use super::report::Restored;
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
+use backup::holders::Action;
 use backup::replace::{self, Former};
 use backup::{StagingImage, size};
 use backup_core::restore::{Outcome, Step};
@@ -131,7 +132,7 @@ impl InPlace<'_> {
             }
 
             if let Some(former) = &disk.former {
-                former.await_free(&disk.pool).await?;
+                former.await_free(&disk.pool, Action::RestoreInPlace).await?;
                 if let Some(key_id) = disk.target.key_id.as_ref().filter(|_| !former.is_overwritten) {
                     super::undo::note_key(&disk.pool, &former.id, key_id).await?;
                 }
@@ -289,7 +290,7 @@ impl Restorer<'_> {
             let pool = pool(&self.cluster.rados, &target.pool).await?;
             let former = Former::find(&pool, &target.image).await?;
             if let Some(former) = &former {
-                former.check_free(&pool).await?;
+                former.check_free(&pool, Action::RestoreInPlace).await?;
             }
 
             let label = format!("{}{}", target.image, if plan.api.is_some() { ".deleted" } else { "" });

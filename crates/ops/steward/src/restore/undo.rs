@@ -9,6 +9,7 @@ use crate::check::{RETURNING, owner_id};
 use crate::{Cluster, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
+use backup::holders::Action;
 use backup::replace::{self, FORMER_KEPT_DAYS, Former};
 use rados::{Errno, Local, Pool};
 use rbd::{Header, LocalImage, Open, directory, metadata, names};
@@ -79,7 +80,7 @@ async fn grow(pool: &Pool<Local>, id: &str, bytes: u64) -> Result<(), Errno> {
 
 /// Refuses a swap that would take the disk from a user, a group, a mirror or one of its snapshots.
 async fn check_swap(pool: &Pool<Local>, image: &str, present: &Former, id: &str) -> anyhow::Result<()> {
-    present.check_free(pool).await?;
+    present.check_free(pool, Action::RestoreInPlace).await?;
     ensure!(!present.is_overwritten, "{image} is mirrored or in a group, and so must keep its id");
 
     let returning = Header::load(pool, id, true).await.with_context(|| format!("cannot read {id}"))?;
