@@ -244,7 +244,7 @@ impl<R: Host> Image<R> {
         };
 
         // Readers learn of it before the parent can go.
-        self.announce_to_all().await?;
+        self.announce_to_readers().await?;
 
         // Snapshots that still share bytes keep the clone on the parent's list.
         if self.header().parent.is_none() {

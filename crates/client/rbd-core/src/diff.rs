@@ -125,6 +125,7 @@ impl<R: Host> Image<R> {
         }
 
         let (position, length) = self.image_range(offset, length)?;
+        let generation = self.0.generation.get();
         let fast = if whole { self.fast_diff(from).await? } else { None };
         let extents = header.layout.pieces(position, length);
         for window in extents.chunks(AT_ONCE) {
@@ -164,7 +165,14 @@ impl<R: Host> Image<R> {
             }
         }
 
-        Ok(())
+        // What has gone meanwhile looked like holes.
+        self.catch_up().await?;
+        self.check_data_pool()?;
+        self.check_readable(self.snap())?;
+        if from != SnapId(0) {
+            return self.check_readable(from);
+        }
+        if parent && self.0.generation.get() != generation { Err(Errno::EAGAIN) } else { Ok(()) }
     }
 
     /// Tells the ranges of each object that may differ between a snapshot and the state that is read. `None`

@@ -42,7 +42,7 @@ impl<R: Host> Image<R> {
 
     /// True when a missing object means zeros, and nothing has happened since so many updates of the header.
     fn is_plain_hole(&self, updates: u64) -> bool {
-        self.0.parent.borrow().is_none() && self.is_unchanged(updates) && self.has_data_pool()
+        self.0.parent.borrow().is_none() && self.is_unchanged(updates) && self.check_data_pool().is_ok()
     }
 
     fn is_unchanged(&self, updates: u64) -> bool {

@@ -482,6 +482,9 @@ impl<R: Host> Image<R> {
 
     /// Gets the lock. EROFS when somebody has it by hand: that may last for ever.
     pub(crate) async fn own(&self) -> Result<(), Errno> {
+        if self.0.owner.is_manual.get() {
+            return self.acquire_if_free().await;
+        }
         self.acquire().await.map_err(|e| if e == Errno::EBUSY { Errno::EROFS } else { e })
     }
 

@@ -18,6 +18,8 @@ use types::{Errno, Utime};
 
 /// The lease of a new watch, whose timeout only the OSD knows (`osd_client_watch_timeout`).
 pub(crate) const FIRST_TERM: Duration = Duration::from_secs(2);
+/// Shorter than the time for which others repeat a notify.
+const TERM_MAX: Duration = Duration::from_secs(20);
 /// Until a watch that is being taken up again is checked again.
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -72,17 +74,16 @@ impl<R: Host> Image<R> {
             let watchers = self.0.pool.watchers(self.header_name()).await?;
             if let Some(own) = watchers.iter().find(|w| w.name.num as u64 == me.gid && w.cookie == me.handle)
             {
-                lease.term.set(Duration::from_secs(own.timeout_secs.into()) * 2 / 3);
+                lease.term.set(TERM_MAX.min(Duration::from_secs(own.timeout_secs.into()) * 2 / 3));
             }
         }
 
         // A client may die between a change and its notify. Requests inside the gate need the header, too.
         let has_missed = lease.has_missed.get();
-        if self.is_owner() {
-            self.refresh().await?
-        } else {
-            self.reload().await?
+        if !self.is_owner() && !planted!(ImpatientSnapshot) {
+            self.0.stale.set(true);
         }
+        self.refresh().await?;
 
         // The header does not show that an image is losing its data.
         if has_missed {

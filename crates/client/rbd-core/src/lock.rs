@@ -252,6 +252,8 @@ impl<R: Host> Image<R> {
             shut_out(self.rados(), &addr, settings.blocklist_seconds).await?;
         }
 
+        // It may have died between a change and its notify.
+        self.0.is_unannounced.set(true);
         self.take_away(id).await
     }
 

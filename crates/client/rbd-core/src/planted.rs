@@ -11,7 +11,7 @@ pub enum Planted {
     CloneTrustsProtection,
     /// Writers do not hear of a group's snapshot.
     SilentGroupSnapshot,
-    /// A snapshot does not wait for a writer that does not answer.
+    /// A snapshot does not wait for a writer that does not answer, and that writer never looks for it.
     ImpatientSnapshot,
     /// `sparsify` removes an empty object by a request of its own.
     SparsifyRemovesLater,

@@ -3,7 +3,8 @@
 //! Invariant: when a snapshot has succeeded, every client that may write without the lock knows of it, or has
 //! lost its watch, and so its [lease](crate::lease). A write that does not know a snapshot changes it.
 
-use crate::notify::{News, RequestId, read_response, tell_all, tell_until_heard};
+use crate::directory::ignore;
+use crate::notify::{NOTIFY, News, RequestId, read_response, tell_all, tell_until_heard};
 use crate::state::Image;
 use crate::sync::{Alone, within};
 use rados_core::Host;
@@ -115,6 +116,12 @@ impl<R: Host> Image<R> {
         tell_until_heard(self.pool(), self.header_name(), &News::HeaderUpdated).await.map(drop)
     }
 
+    /// The same before bytes go that readers may use. One that stays silent for so long does not stop that:
+    /// it may wait for the very space. Its lease has ended, so it reads the header before it believes a read.
+    pub(crate) async fn announce_to_readers(&self) -> Result<(), Errno> {
+        ignore(Errno::ETIMEDOUT, self.announce_to_all().await)
+    }
+
     /// The same for a change that only writers must know. One that gets the lock reads the header anyway.
     pub(crate) async fn announce_to_writers(&self) -> Result<(), Errno> {
         if self.header().has(feature::EXCLUSIVE_LOCK) {
@@ -131,12 +138,14 @@ impl<R: Host> Image<R> {
         !self.0.read_only && !self.header().has(feature::EXCLUSIVE_LOCK)
     }
 
-    /// Waits for the requests and operations that began with an older header.
-    pub(crate) async fn drain(&self) {
+    /// Waits for the requests and operations that began with an older header. False if they outlast the
+    /// notify, which its sender then repeats.
+    pub(crate) async fn drain(&self) -> bool {
         // An operation of our own may be inside, and wait for the answer to its notify.
-        if self.0.announcing.is_empty() {
-            drop(self.0.io.enter_alone().await);
+        if self.0.io.is_taken() && !self.0.announcing.is_empty() {
+            return true;
         }
+        within(self.rados().sleep(NOTIFY), self.0.io.enter_alone()).await.is_some()
     }
 
     /// New writes wait for another client's snapshot.

@@ -52,7 +52,7 @@ impl<R: Host> Image<R> {
     /// The offset and length in the image of a range that a user means, cut off where the image ends. EINVAL
     /// when it begins behind that.
     pub(crate) fn image_range(&self, offset: u64, length: u64) -> Result<(u64, u64), Errno> {
-        self.check_readable()?;
+        self.check_readable(self.snap())?;
         let start = self.data_offset();
         let size = self.0.header.borrow().size_at(self.snap())?.saturating_sub(start);
         if offset > size || (offset == size && length > 0) {
@@ -62,13 +62,13 @@ impl<R: Host> Image<R> {
     }
 
     /// ENOENT at a snapshot that is losing its bytes. The OSDs would give zeros for them.
-    fn check_readable(&self) -> Result<(), Errno> {
-        if self.snap() == SnapId::HEAD {
+    pub(crate) fn check_readable(&self, at: SnapId) -> Result<(), Errno> {
+        if at == SnapId::HEAD {
             return Ok(());
         }
 
         let header = self.0.header.borrow();
-        let snap = &header.snap(self.snap())?.info;
+        let snap = &header.snap(at)?.info;
         if snap.namespace.kind == snap_ns::TRASH && snap.child_count == 0 {
             Err(Errno::ENOENT)
         } else {
@@ -86,7 +86,7 @@ impl<R: Host> Image<R> {
             }
 
             self.catch_up().await?;
-            self.check_readable()?;
+            self.check_readable(self.snap())?;
             if self.0.generation.get() == generation {
                 return found;
             }
@@ -94,8 +94,9 @@ impl<R: Host> Image<R> {
     }
 
     /// A request to a deleted pool gets ENOENT, as one for a hole does.
-    pub(crate) fn has_data_pool(&self) -> bool {
-        self.rados().map().pools.contains_key(&self.0.data.borrow().id)
+    pub(crate) fn check_data_pool(&self) -> Result<(), Errno> {
+        let exists = self.rados().map().pools.contains_key(&self.0.data.borrow().id);
+        if exists { Ok(()) } else { Err(Errno::new(ENODEV)) }
     }
 
     /// Reads a range, cut off where the image ends. Gives the pieces in order, and the length that was read.
@@ -167,8 +168,7 @@ impl<R: Host> Image<R> {
         match bytes_of(self.rados().ask(self.read_request(&x)).await, x.length) {
             Ok(bytes) if bytes.is_empty() => Ok(Some(Vec::new())),
             Ok(bytes) => Ok(Some(vec![Piece { at: x.at, bytes }])),
-            Err(Errno::ENOENT) if !self.has_data_pool() => Err(Errno::new(ENODEV)),
-            Err(Errno::ENOENT) => Ok(None),
+            Err(Errno::ENOENT) => self.check_data_pool().map(|()| None),
             Err(e) => Err(e),
         }
     }

@@ -58,8 +58,8 @@ impl<R: Host> Image<R> {
                 Work::SnapCreate { name: name.into(), namespace: namespace.clone(), flags: quiesce.flags() };
             match self.ask_owner(work, &|_, _| ()).await {
                 Ok(()) => self.reload().await,
-                // Linux's client takes no such work, and a guest may lack the rights.
-                Err(Errno::EOPNOTSUPP | Errno::EPERM | Errno::EACCES) => take().await,
+                // Linux's client takes no such work, a guest may lack the rights, and the lock may have moved.
+                Err(Errno::EOPNOTSUPP | Errno::EPERM | Errno::EACCES | Errno::EAGAIN) => take().await,
                 // The owner has lost its lock, perhaps only after the snapshot.
                 Err(e) if e.code() == ERESTART || [Errno::ESHUTDOWN, Errno::EBUSY].contains(&e) => {
                     ignore(Errno::EEXIST, take().await)
@@ -128,7 +128,7 @@ impl<R: Host> Image<R> {
 
             // Its readers learn of its end before its bytes go.
             if self.header().snap(id).is_ok_and(|snap| snap.info.namespace.kind == snap_ns::TRASH) {
-                self.announce_to_all().await?;
+                self.announce_to_readers().await?;
             }
 
             // Another client may finish the removal.
@@ -374,6 +374,10 @@ impl<R: Host> Image<R> {
         let all = header.layout.objects(size);
         let done = std::cell::Cell::new(0);
         let work = async |object| {
+            // Without the lock, another client can remove the snapshot meanwhile.
+            self.catch_up().await?;
+            self.check_readable(id)?;
+
             let rolled = match self.change_object(object, Op::write().rollback(id)).await {
                 Err(Errno::ENOENT) => Ok(()),
                 other => other,
@@ -384,7 +388,8 @@ impl<R: Host> Image<R> {
         };
 
         self.rollback_map(id, each(AT_ONCE, 0..all, &work)).await?;
-        self.reload().await
+        self.reload().await?;
+        self.check_readable(id)
     }
 
     // ---- how many there may be ----------------------------------------------------------------------------

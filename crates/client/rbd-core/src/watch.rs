@@ -1,7 +1,7 @@
 //! The watch of an image's header: what other clients say, and this one's answers.
 
 use crate::lease::FIRST_TERM;
-use crate::notify::{ClientId, News, RequestId, Work, response};
+use crate::notify::{ClientId, ERESTART, News, RequestId, Work, response};
 use crate::state::{Image, Request};
 use bytes::Bytes;
 use rados_core::{AskId, Host, WatchEvent, Watched};
@@ -127,10 +127,9 @@ impl<R: Host> Image<R> {
         self.0.changed.tell();
         let image = self.clone();
         self.rados().spawn(async move {
-            if must_drain {
-                image.drain().await;
+            if !must_drain || image.drain().await {
+                image.reply(me.handle, notify, reply).await;
             }
-            image.reply(me.handle, notify, reply).await;
         });
     }
 
@@ -181,7 +180,13 @@ impl<R: Host> Image<R> {
                 }
             };
             let result = image.work(work, progress).await.map_or_else(Errno::negated, |()| 0);
-            image.0.owner.work.borrow_mut().insert(id, Some(result));
+
+            // Librbd repeats such a request under the same id, and we may have the lock again by then.
+            if result == -ERESTART {
+                image.0.owner.work.borrow_mut().remove(&id);
+            } else {
+                image.0.owner.work.borrow_mut().insert(id, Some(result));
+            }
             image.tell(News::Complete(id, result));
         });
         response(Ok(()))

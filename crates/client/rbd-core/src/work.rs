@@ -52,7 +52,8 @@ impl<R: Host> Image<R> {
         }
     }
 
-    /// Asks the lock's owner, and waits for its result.
+    /// Asks the lock's owner, and waits for its result. EAGAIN if nobody has taken the work, and
+    /// [`ERESTART`] if an owner may have begun it.
     pub(crate) async fn ask_owner(&self, work: Work, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
         let owner = &self.0.owner;
         let _one = owner.requesting.enter_alone().await;
@@ -62,13 +63,15 @@ impl<R: Host> Image<R> {
         let mut last = Request { id, progress: (0, 0), result: None };
         owner.request.set(Some(last));
 
+        let mut is_first = true;
         loop {
             // An owner takes a request once, however often it comes.
             let request = News::Work(Some(id), work.clone()).write();
-            let (_, replies) = self.pool().notify(self.header_name(), request, NOTIFY).await;
+            let (heard, replies) = self.pool().notify(self.header_name(), request, NOTIFY).await;
             let mut result = match replies.replies.values().find_map(read_response) {
                 Some(Ok(())) => None,
                 Some(Err(e)) => Some(Err(e)),
+                None if heard.is_ok() && is_first => return Err(Errno::EAGAIN),
                 None => Some(Err(restart)),
             };
 
@@ -92,7 +95,7 @@ impl<R: Host> Image<R> {
                 // (So librbd answers while its lock changes hands.)
                 Some(Err(Errno::EROFS | Errno::EAGAIN)) => return Err(restart),
                 Some(result) => return result,
-                None => {}
+                None => is_first = false,
             }
         }
     }

@@ -13,12 +13,13 @@ use std::time::Duration;
 use types::rbd::feature;
 use types::{Errno, SnapId};
 
-const IMAGES_MAX: usize = 6;
+const IMAGES_MAX: usize = 10;
 
 pub(crate) fn draw_create(world: &World) -> Create {
     let lock_only = feature::LAYERING | feature::EXCLUSIVE_LOCK;
     let shared = feature::LAYERING | feature::DEEP_FLATTEN;
-    let features = world.draw(|rng| *rng.pick(&[DEFAULT_FEATURES, DEFAULT_FEATURES, lock_only, shared]));
+    let features =
+        world.draw(|rng| *rng.pick(&[DEFAULT_FEATURES, DEFAULT_FEATURES, lock_only, shared, shared]));
     Create { order: ORDER, features, ..Create::default() }
 }
 

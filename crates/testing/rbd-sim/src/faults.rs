@@ -29,13 +29,17 @@ pub(crate) struct Faults {
     /// Of the requests that a fault follows.
     pub permille: Cell<u64>,
     kinds: Vec<Fault>,
+    durations: &'static [u64],
 }
 
 impl Faults {
     pub fn new(rng: &mut Rng) -> Faults {
         let mut kinds = vec![Fault::Freeze, Fault::CutOff, Fault::Death];
         kinds.retain(|_| rng.chance(700));
-        Faults { permille: Cell::new(0), kinds }
+
+        // In some runs, most watches survive.
+        let durations = if rng.chance(300) { &DURATIONS[..5] } else { &DURATIONS[..] };
+        Faults { permille: Cell::new(0), kinds, durations }
     }
 
     pub fn draw(&self, rng: &mut Rng) -> Option<Outage> {
@@ -44,7 +48,7 @@ impl Faults {
         }
 
         let fault = *rng.pick(&self.kinds);
-        let duration = *rng.pick(&DURATIONS);
+        let duration = *rng.pick(self.durations);
         Some(Outage { fault, duration, ends_session: rng.chance(500) })
     }
 }

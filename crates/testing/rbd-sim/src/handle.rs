@@ -49,9 +49,9 @@ impl Handle {
     }
 
     /// A new stamp goes into one block, since a write past another client's new end is cut off silently.
-    pub async fn write(&mut self, all: &Model) -> Result<(), Errno> {
+    pub async fn write(&mut self, all: &Model, zeros_permille: u64) -> Result<(), Errno> {
         let block = self.draw_blocks().start;
-        let stamp = if self.world().draw(|rng| rng.chance(250)) { 0 } else { all.next_number() };
+        let stamp = if self.world().draw(|rng| rng.chance(zeros_permille)) { 0 } else { all.next_number() };
         let underway = self.begin_fill(block..block + 1, stamp);
 
         let slot = Slot::default();

@@ -93,13 +93,23 @@ pub(crate) struct Workload {
     pause_max: u64,
     /// How many actions a client takes before it closes an image.
     stays: [u64; 3],
+    is_crowded: bool,
+    /// Of the writes.
+    zeros_permille: u64,
 }
 
 impl Workload {
     pub fn new(rng: &mut Rng) -> Workload {
         let mut actions: Vec<Action> =
             COMMON.iter().flat_map(|(action, weight)| vec![*action; *weight]).collect();
-        let share = *rng.pick(&[100, 200, 350, 600]);
+
+        // A third of the runs crowd all clients around one theme and one image, to find narrow races.
+        let is_crowded = rng.chance(333);
+        if is_crowded {
+            actions.extend(rng.pick(&THEMES).repeat(8));
+        }
+
+        let share = if is_crowded { 50 } else { *rng.pick(&[100, 200, 350, 600]) };
         for theme in THEMES {
             if rng.chance(share) {
                 actions.extend(theme.repeat(*rng.pick(&[1, 1, 5])));
@@ -124,15 +134,17 @@ impl Workload {
             });
         }
 
-        let pause_max = *rng.pick(&[MS, 20 * MS, 3 * SECOND]);
+        let pause_max = if is_crowded { MS } else { *rng.pick(&[MS, 20 * MS, 3 * SECOND]) };
         let stays = *rng.pick(&[[1, 4, 20], [1, 4, 20], [1, 1, 2]]);
         Workload {
-            stays,
             model: Model::default(),
             mirrored: OnceCell::new(),
             budget: Cell::new(rng.range(60, 200)),
             actions,
             pause_max,
+            stays,
+            is_crowded,
+            zeros_permille: *rng.pick(&[250, 250, 750]),
         }
     }
 
@@ -183,7 +195,7 @@ impl Workload {
     fn draw_image(&self, client: &Client) -> Rc<ImageModel> {
         let images = self.model.images.borrow();
         let is_drawn = |image: &&Rc<ImageModel>| {
-            let permille = if image.removals.get() == 0 { 400 } else { 50 };
+            let permille = if image.removals.get() == 0 && !self.is_crowded { 400 } else { 50 };
             client.world().draw(|rng| rng.chance(permille))
         };
         images.iter().rev().find(is_drawn).unwrap_or(&images[0]).clone()
@@ -232,7 +244,7 @@ impl Workload {
             None => handle.insert(Handle::open(client, image, has_cache).await?),
         };
         match action {
-            Action::Write => handle.write(all).await,
+            Action::Write => handle.write(all, self.zeros_permille).await,
             Action::Read => handle.read().await,
             Action::Flush => handle.flush().await,
             Action::Discard => handle.discard().await,

@@ -36,6 +36,8 @@ pub(crate) struct World {
     pub counts: RefCell<BTreeMap<String, u64>>,
     pub violation: RefCell<Option<String>>,
     agenda: RefCell<Agenda<Event>>,
+    /// Of the messages. With few, the other clients are quick while one waits.
+    slow_permille: u64,
     is_traced: bool,
 }
 
@@ -47,6 +49,7 @@ impl World {
             osd: RefCell::new(Osd::new(&mut rng)),
             monitor: RefCell::new(Monitor::new(&mut rng)),
             faults: Faults::new(&mut rng),
+            slow_permille: *rng.pick(&[10, 60]),
             rng: RefCell::new(rng),
             clients: RefCell::default(),
             counts: RefCell::default(),
@@ -69,7 +72,7 @@ impl World {
     /// Mostly short. The long ones let another client do a whole operation between two requests.
     pub fn latency(&self) -> u64 {
         self.draw(|rng| {
-            let longest = if rng.chance(60) { LATENCY_MAX } else { MS };
+            let longest = if rng.chance(self.slow_permille) { LATENCY_MAX } else { MS };
             1 + rng.below(longest)
         })
     }

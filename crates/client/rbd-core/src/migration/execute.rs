@@ -92,7 +92,7 @@ impl<R: Host> Image<R> {
             };
 
             match done {
-                Err(e) if e.code() == ERESTART => self.rados().sleep(RETRY).await,
+                Err(e) if e.code() == ERESTART || e == Errno::EAGAIN => self.rados().sleep(RETRY).await,
                 done => return done,
             }
         }
