@@ -87,6 +87,10 @@ async fn settle(client: &Client) -> Result<(), Error> {
 /// No gateway runs any more, and no request is under way.
 pub async fn audit(client: &Client) -> Result<(), Error> {
     settle(client).await?;
+    if client.may_leave_orphans() {
+        client.store.check(true, &|_| {}).await?;
+    }
+
     let report = client.store.check(false, &|_| {}).await?;
     assert!(
         report.damage.is_empty() && report.orphans.is_empty() && report.pending == 0,

@@ -52,8 +52,9 @@ fn main() -> ExitCode {
         *counts.entry("seeds").or_default() += 1;
         if let Some(violation) = report.violation {
             println!(
-                "seed {seed} FAILED: {:.300}\nreplay: cargo xtask sim --s3 --seed {seed}",
-                violation.lines().next().unwrap_or_default()
+                "seed {seed} FAILED: {:.300}\n{:?}\nreplay: cargo xtask sim --s3 --seed {seed}",
+                violation.lines().next().unwrap_or_default(),
+                report.faults
             );
             return ExitCode::FAILURE;
         }

@@ -1,6 +1,7 @@
 //! One seed's run.
 
 use crate::audit::audit;
+use crate::faults::{Faults, OUTAGE_MAX, draw_skew};
 use crate::notifications;
 use crate::workload::{BUCKETS, Client, Records, USER};
 use crate::world::{DELAY_MAX, Handle, INDEX_POOL, MS, Process, SECOND, World};
@@ -35,13 +36,21 @@ const OPERATIONS: u64 = 200;
 pub struct Report {
     /// How often each event has happened.
     pub counts: BTreeMap<&'static str, u64>,
+    /// The kinds of faults that it has drawn.
+    pub faults: Faults,
     /// What went wrong.
     pub violation: Option<String>,
 }
 
+/// Nanoseconds by which a gateway's clock is ahead.
+fn gateway_skew(world: &World) -> i64 {
+    let seconds = if world.faults.get().wrong_clocks { draw_skew(world) } else { 0 };
+    seconds * SECOND as i64 + world.below(3 * SECOND) as i64
+}
+
 /// A gateway's process, and the number of its clients at work.
 fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
-    let process = auditor.world.process(auditor.world.below(3 * SECOND));
+    let process = auditor.world.process(gateway_skew(&auditor.world));
     let working = Rc::new(Cell::new(CLIENTS_EACH));
     let store = Store::new(Rc::new(Handle(process.clone())), INDEX_POOL, auditor.store.tuning.clone());
     store.start_background();
@@ -59,6 +68,37 @@ fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
     (process, working)
 }
 
+fn inject_fault(auditor: &Client, gateway: &mut (Rc<Process>, Rc<Cell<u32>>)) {
+    let Client { world, records, .. } = auditor;
+    let faults = world.faults.get();
+    let longest = if faults.outages && world.below(2) == 0 { OUTAGE_MAX } else { DELAY_MAX };
+    let end = world.now() + world.below(longest * SECOND);
+
+    match world.below(9) {
+        0..3 => {
+            gateway.0.stalled_until.set(end);
+            records.count("stalls");
+        }
+        3 if faults.outages => {
+            world.inactive_until[world.below(2) as usize].set(end);
+            records.count("outages of one pool");
+        }
+        4 if faults.outages => {
+            world.inactive_until.iter().for_each(|until| until.set(end));
+            records.count("outages of both pools");
+        }
+        5 if faults.wrong_clocks => {
+            gateway.0.skew.set(gateway_skew(world));
+            records.count("steps of clocks");
+        }
+        _ => {
+            world.kill(&gateway.0);
+            *gateway = start(auditor);
+            records.count("crashes");
+        }
+    }
+}
+
 async fn scenario(auditor: Client) -> Result<(), Error> {
     let Client { world, store, records } = &auditor;
     let add_user = async |update: &mut Update<'_>| {
@@ -74,6 +114,7 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
     for name in BUCKETS {
         auditor.create_bucket(name).await?;
     }
+    world.faults.set(Faults::draw(world));
     world.has_faults.set(true);
     let mut gateways = [(); GATEWAYS].map(|()| start(&auditor));
 
@@ -87,20 +128,16 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
         }
 
         next_fault = records.operations_left.get().saturating_sub(world.below(40));
-        let gateway = &mut gateways[world.below(GATEWAYS as u64) as usize];
-        if world.below(3) == 0 {
-            gateway.0.stalled_until.set(world.now() + world.below(DELAY_MAX * SECOND));
-            records.count("stalls");
-        } else {
-            world.kill(&gateway.0);
-            *gateway = start(&auditor);
-            records.count("crashes");
-        }
+        inject_fault(&auditor, &mut gateways[world.below(GATEWAYS as u64) as usize]);
     }
 
     gateways.iter().for_each(|(process, _)| world.kill(process));
     world.has_faults.set(false);
-    store.io.pause(Duration::from_secs(DELAY_MAX + 1)).await;
+    while world.in_flight.get() > 0 {
+        store.io.pause(Duration::from_secs(1)).await;
+    }
+
+    records.counts.borrow_mut().insert("writes that ran twice", world.replays.get());
     audit(&auditor).await
 }
 
@@ -133,5 +170,5 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
         Err(panic) => Some(panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "a panic".to_owned())),
     };
     world.end();
-    Report { counts: records.counts.take(), violation }
+    Report { counts: records.counts.take(), faults: world.faults.get(), violation }
 }

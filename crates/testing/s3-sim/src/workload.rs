@@ -2,7 +2,7 @@
 
 use crate::history::{Event, Operation, Outcome, Version as Modelled};
 use crate::notifications::{Received, Receiver};
-use crate::world::World;
+use crate::world::{SECOND, World};
 use s3_store::notify::Notification;
 use s3_store::records::{Bucket, STANDARD};
 use s3_store::{
@@ -120,31 +120,58 @@ impl Client {
         self.records.histories.borrow_mut().entry(key).or_default().push(event);
     }
 
-    /// Compares an object's bytes. Its data may be gone only if the version is.
-    pub async fn verify(&self, bucket: &Rc<Bucket>, name: &str, object: &Object) -> Result<(), Error> {
+    /// An OSD whose clock is behind by more than `fence` takes a write after its lease was collected.
+    pub fn may_leave_orphans(&self) -> bool {
+        self.world.faults.get().data_skew < -(self.store.tuning.fence as i64)
+    }
+
+    fn seconds_since(&self, began: u64) -> u64 {
+        (self.world.now() - began).div_ceil(SECOND)
+    }
+
+    /// `None` if the data is gone. That may be only if the version is, and if the read was slow to begin or
+    /// has outlasted its pin.
+    async fn download(
+        &self,
+        bucket: &Rc<Bucket>,
+        name: &str,
+        version: &Version,
+        parts: &[Part],
+    ) -> Option<Vec<u8>> {
+        let began = self.world.now();
+        let spans = parts.iter().map(|part| (part.blob.clone(), 0..part.blob.length)).collect();
+        let mut reader = self.store.reader(bucket, name, version, spans);
+        let mut is_slow = self.world.has_faults.get() && self.world.below(2) == 0;
+
         let mut read = Vec::new();
-        match &object.content {
-            Content::Inline(inline) => read.extend(inline),
-            Content::Parts(parts) => {
-                let spans = parts.iter().map(|part| (part.blob.clone(), 0..part.blob.length)).collect();
-                let mut reader = self.store.reader(bucket, name, &object.version, spans);
-                loop {
-                    match reader.next().await {
-                        Ok(Some(piece)) => read.extend(piece),
-                        Ok(None) => break,
-                        Err(e) => {
-                            let now = self.store.get(bucket, name, Some(object.version.version_id())).await;
-                            assert!(
-                                e == Error::DataGone
-                                    && !now.is_ok_and(|now| now.version.id == object.version.id),
-                                "{name}: {e}"
-                            );
-                            return Ok(());
-                        }
-                    }
-                }
+        let error = loop {
+            match reader.next().await {
+                Ok(Some(piece)) => read.extend(piece),
+                Ok(None) => return Some(read),
+                Err(error) => break error,
             }
-        }
+            if std::mem::take(&mut is_slow) {
+                self.store.io.pause(Duration::from_nanos(self.world.below(20 * SECOND))).await;
+            }
+        };
+
+        let seconds = self.seconds_since(began);
+        assert_eq!(error, Error::DataGone, "{name}");
+        assert!(read.is_empty() || seconds >= 90, "a download breaks off after {seconds} s");
+
+        let now = self.store.get(bucket, name, Some(version.version_id())).await;
+        assert!(!now.is_ok_and(|now| now.version.id == version.id), "{name} has lost its data");
+        self.records.count("downloads whose data was gone");
+        None
+    }
+
+    /// Compares an object's bytes.
+    pub async fn verify(&self, bucket: &Rc<Bucket>, name: &str, object: &Object) -> Result<(), Error> {
+        let read = match &object.content {
+            Content::Inline(inline) => Some(inline.to_vec()),
+            Content::Parts(parts) => self.download(bucket, name, &object.version, parts).await,
+        };
+        let Some(read) = read else { return Ok(()) };
 
         let seed = object.version.etag.split('-').next_back().and_then(|seed| seed.parse().ok()).unwrap_or(0);
         assert!(read == bytes(seed, object.version.size), "{name} has other bytes");
@@ -465,7 +492,7 @@ impl Client {
             80 => {
                 let report = self.store.check(false, &|_| {}).await?;
                 assert!(
-                    report.damage.is_empty() && report.orphans.is_empty(),
+                    report.damage.is_empty() && (report.orphans.is_empty() || self.may_leave_orphans()),
                     "beside writers, the check finds {report:?}"
                 );
                 Ok(())
@@ -477,11 +504,18 @@ impl Client {
     pub async fn run(&self) {
         while let Some(left) = self.records.operations_left.get().checked_sub(1) {
             self.records.operations_left.set(left);
+            let began = self.world.now();
             match self.step().await {
                 Ok(()) | Err(Error::NoSuchBucket | Error::BucketExists | Error::BucketNotEmpty) => {
                     self.records.count("operations")
                 }
-                Err(Error::LeaseExpired | Error::DataGone) => self.records.count("given up"),
+                Err(Error::LeaseExpired) => {
+                    // A lease is renewed at half its time.
+                    let seconds = self.seconds_since(began) + self.world.faults.get().data_skew.max(0) as u64;
+                    assert!(seconds >= self.store.tuning.lease / 2, "a lease has expired after {seconds} s");
+                    self.records.count("given up");
+                }
+                Err(Error::DataGone) => self.records.count("given up"),
                 Err(e) => panic!("an operation fails: {e}"),
             }
         }

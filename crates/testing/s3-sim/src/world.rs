@@ -1,9 +1,10 @@
-//! [`World`]: tasks, a clock, and one OSD behind a network that keeps no order.
+//! [`World`]: tasks, a clock, and an OSD for each pool behind a network that keeps no order.
 
 use crate::changes::ObjectChange;
+use crate::faults::Faults;
 use bytes::Bytes;
 use messages::osd_op::OpReply;
-use messages::{OpCode, OsdOp};
+use messages::{OpCode, OsdFlags, OsdOp};
 use osd_ops::testing::Harness;
 use rados_core::{Answer, Ask};
 use rng::Rng;
@@ -25,7 +26,7 @@ pub const INDEX_POOL: PoolId = PoolId(1);
 pub const DATA_POOL: PoolId = PoolId(2);
 pub(crate) const MS: u64 = 1_000_000;
 pub(crate) const SECOND: u64 = 1000 * MS;
-/// The longest delay of a request, and the longest stall. It outlasts a lease.
+/// The longest delay of a request, and the longest usual stall. It outlasts a lease.
 pub(crate) const DELAY_MAX: u64 = 60;
 const START: u64 = 1_798_000_000 * SECOND;
 
@@ -44,8 +45,9 @@ type Event = (Option<Rc<Process>>, Box<dyn FnOnce()>);
 pub(crate) struct Process {
     world: Weak<World>,
     id: u64,
-    /// Its clock is ahead by so much.
-    skew: u64,
+    /// Its clock is ahead by so many nanoseconds.
+    pub skew: Cell<i64>,
+    resends: Cell<u64>,
     is_dead: Cell<bool>,
     pub stalled_until: Cell<u64>,
 }
@@ -56,6 +58,13 @@ pub struct World {
     jumped: Cell<u64>,
     pub(crate) rng: RefCell<Rng>,
     pub(crate) has_faults: Cell<bool>,
+    pub(crate) faults: Cell<Faults>,
+    /// Requests to each pool wait until then.
+    pub(crate) inactive_until: [Cell<u64>; 2],
+    /// Requests that an OSD has still to run.
+    pub(crate) in_flight: Cell<u64>,
+    /// Writes that an OSD has run a second time.
+    pub(crate) replays: Cell<u64>,
     /// Every pool says that it is full.
     pub is_full: Cell<bool>,
     /// The format level in use.
@@ -79,6 +88,10 @@ impl World {
             jumped,
             rng: Rng::new(seed).into(),
             has_faults,
+            faults: Cell::default(),
+            inactive_until: Default::default(),
+            in_flight: Cell::default(),
+            replays: Cell::default(),
             is_full,
             storage_level: 4.into(),
             changes: RefCell::default(),
@@ -123,11 +136,12 @@ impl World {
         self.rng.borrow_mut().below(limit)
     }
 
-    pub(crate) fn process(self: &Rc<Self>, skew: u64) -> Rc<Process> {
+    pub(crate) fn process(self: &Rc<Self>, skew: i64) -> Rc<Process> {
         Rc::new(Process {
             world: Rc::downgrade(self),
             id: self.next_id(),
-            skew,
+            skew: skew.into(),
+            resends: 0.into(),
             is_dead: false.into(),
             stalled_until: 0.into(),
         })
@@ -158,6 +172,10 @@ impl World {
     /// Sets all clocks ahead.
     pub fn jump(&self, seconds: u64) {
         self.jumped.set(self.jumped.get() + seconds * SECOND);
+    }
+
+    fn clock(&self, skew: i64) -> Utime {
+        Utime::from_nanos((START + self.jumped.get() + self.now.get()).saturating_add_signed(skew))
     }
 
     fn delay(&self) -> u64 {
@@ -195,8 +213,9 @@ impl World {
         }
 
         let harness = &mut self.pools.borrow_mut()[pool.0 as usize - 1];
-        (harness.now, harness.flags) =
-            (Utime::from_nanos(START + self.jumped.get() + self.now.get()), request.flags);
+        let skew = if pool == DATA_POOL { self.faults.get().data_skew } else { 0 };
+        harness.now = self.clock(skew * SECOND as i64);
+        harness.flags = request.flags;
 
         let outcome = harness.run(&String::from_utf8_lossy(&request.object.name), &request.ops);
         if outcome.result >= 0 {
@@ -227,10 +246,10 @@ impl World {
         }
     }
 
-    /// Runs until a task has ended. It panics if that takes a simulated hour.
+    /// Runs until a task has ended. It panics if that takes three simulated hours.
     pub fn block_on<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> T {
         let result = Rc::new(Cell::new(None));
-        let end = self.now.get() + 3600 * SECOND;
+        let end = self.now.get() + 3 * 3600 * SECOND;
         let slot = result.clone();
         self.spawn(u64::MAX, Box::pin(async move { slot.set(Some(task.await)) }));
 
@@ -260,16 +279,47 @@ impl Handle {
     fn world(&self) -> Rc<World> {
         self.0.world.upgrade().expect("only the world runs tasks")
     }
+
+    /// A request reaches its pool.
+    fn arrive(self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
+        let world = self.world();
+        let inactive_until = world.inactive_until[request.object.locator.pool.0 as usize - 1].get();
+        if inactive_until > world.now() {
+            let wait = inactive_until - world.now() + world.delay();
+            return world.after(wait, None, move || self.arrive(request, then));
+        }
+        world.in_flight.update(|count| count - 1);
+
+        let may_be_lost =
+            world.has_faults.get() && world.faults.get().resends && request.flags.has(OsdFlags::WRITE);
+        if may_be_lost && world.below(25) == 0 {
+            return self.lose_session(request, then);
+        }
+
+        let answer = world.serve(&request);
+        world.after(world.delay(), Some(self.0), move || then(answer));
+    }
+
+    /// The request or its answer is lost. By the time of the resend, the OSD has forgotten it.
+    fn lose_session(self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
+        let world = self.world();
+        let has_run = world.below(4) > 0 && world.serve(&request).result >= 0;
+
+        let longest = if world.below(10) == 0 { DELAY_MAX * SECOND } else { SECOND };
+        world.after(world.below(longest), Some(self.0.clone()), move || {
+            self.world().replays.update(|count| count + u64::from(has_run));
+            self.0.resends.update(|count| count + 1);
+            self.send(request, then);
+        });
+    }
 }
 
 impl Io for Handle {
     fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
         let process = Handle(self.0.clone());
-        self.world().after(self.world().delay(), None, move || {
-            let world = process.world();
-            let answer = process.world().serve(&request);
-            world.after(world.delay(), Some(process.0), move || then(answer));
-        });
+        let world = self.world();
+        world.in_flight.update(|count| count + 1);
+        world.after(world.delay(), None, move || process.arrive(request, then));
     }
 
     fn is_full(&self, _: PoolId) -> bool {
@@ -281,7 +331,7 @@ impl Io for Handle {
     }
 
     fn time(&self) -> Utime {
-        Utime::from_nanos(START + self.world().jumped.get() + self.world().now() + self.0.skew)
+        self.world().clock(self.0.skew.get())
     }
 
     fn draw(&self) -> u64 {
