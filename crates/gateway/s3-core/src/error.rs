@@ -208,7 +208,9 @@ impl From<Store> for Error {
             Store::NotFinalized(_) => Code::NotImplemented,
             Store::Full => Code::InsufficientCapacity,
             Store::NoSuchClass(_) => Code::InvalidStorageClass,
-            Store::LeaseExpired | Store::DataGone | Store::Unprepared => Code::ServiceUnavailable,
+            Store::LeaseExpired | Store::DataGone | Store::InDoubt | Store::Unprepared => {
+                Code::ServiceUnavailable
+            }
             Store::Damaged(_) | Store::Rados(_) => Code::InternalError,
         };
         Error::new(code, error.to_string())

@@ -5,10 +5,11 @@
 
 use crate::error::{Error, Result};
 use crate::index::Header;
+use crate::planted::Bug;
 use crate::records::{Bucket, Sharing, Tombstone, User};
 use crate::registry::{Update, key};
 use crate::reshape::is_settled;
-use crate::store::{Bug, Store};
+use crate::store::Store;
 use cls::s3::{Layout, Require};
 use types::Errno;
 
@@ -105,7 +106,8 @@ impl Store {
                 continue;
             }
 
-            let tombstone = Tombstone { id: bucket.id, deleted: self.now(), is_drained: false };
+            let deleted = self.osd_seconds().await * 1000;
+            let tombstone = Tombstone { id: bucket.id, deleted, is_drained: false };
             let remove = async |update: &mut Update<'_>| {
                 let bucket = current(update, bucket).await?;
                 if bucket.deletion == Some(deletion) {

@@ -42,6 +42,8 @@ pub enum Error {
     LeaseExpired,
     #[error("The object's data is gone: it was replaced or deleted meanwhile.")]
     DataGone,
+    #[error("The connection to an OSD was lost, and the change may or may not have been made.")]
+    InDoubt,
     #[error("The pool is not prepared for S3: run `loligo s3 init`.")]
     Unprepared,
     #[error("{0} needs format level 4: the operator must finalize the upgrade first.")]

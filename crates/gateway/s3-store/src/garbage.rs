@@ -43,6 +43,9 @@ impl Store {
                 self.pause(1).await;
                 continue;
             };
+
+            // By an earlier reading of the clock, the garbage would not be due.
+            self.osd_seconds().await;
             match self.collect(&nameless(bucket), first, Some(last), self.tuning.grace).await {
                 Ok(()) | Err(Error::NoSuchBucket) => {}
                 Err(e) => tracing::warn!("garbage stays until the next sweep: {e}"),
@@ -58,17 +61,18 @@ impl Store {
         last: Option<Bytes>,
         age: u64,
     ) -> Result<()> {
+        // The time is taken before the rows. So garbage that counts as due was so when it had no pin.
+        let now = self.recent_osd_seconds().await;
         let mut walk =
             Walk { has_whole_names: true, position: Some(first), ..Walk::over(&[TASKS], Detail::Holds) };
         while let Some(items) = walk.step(self, bucket, self.tuning.page_rows).await? {
-            let now = self.seconds();
             let is_live =
                 |item: &&Item| item.row.as_ref().is_some_and(|row| now <= row.time + self.tuning.fence);
             let tasks = items.iter().enumerate().map(|(at, item)| {
-                // Readers' leases follow the garbage that they keep.
+                // Pins follow the garbage that they keep.
                 let readers =
                     items[at + 1..].iter().take_while(|next| next.position.starts_with(&item.position));
-                Ok(self.work_on(bucket, item, readers.filter(is_live).count() > 0, age))
+                Ok(self.work_on(bucket, item, readers.filter(is_live).count() > 0, age, now))
             });
 
             stream::iter(tasks).try_for_each_concurrent(AT_ONCE, |task| task).await?;
@@ -80,8 +84,9 @@ impl Store {
         Ok(())
     }
 
-    async fn work_on(&self, bucket: &Bucket, item: &Item, is_read: bool, age: u64) -> Result<()> {
-        let (Some(row), name, now) = (&item.row, item.name()?, self.seconds()) else { return Ok(()) };
+    async fn work_on(&self, bucket: &Bucket, item: &Item, is_read: bool, age: u64, now: u64) -> Result<()> {
+        let name = item.name()?;
+        let Some(row) = &item.row else { return Ok(()) };
         if is_event(row) {
             // The gateway of a young event is still at work on it.
             let is_young = now < row.time + age && age > 0;

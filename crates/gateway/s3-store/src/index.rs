@@ -77,7 +77,11 @@ impl Store {
     }
 
     pub(crate) async fn create_first_shard(&self, bucket: &Bucket) -> Result<()> {
-        let deadline = self.seconds() + self.tuning.fence;
+        let deadline = self.osd_seconds().await + self.tuning.fence;
+        if self.header(bucket, FIRST).await?.is_some() {
+            return Ok(());
+        }
+
         if bucket.id != USAGE_LOG {
             self.reload(bucket).await?;
         }

@@ -18,6 +18,9 @@ pub trait Io {
     /// Sends a request for as long as it takes.
     fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>);
 
+    /// See [`Host::resends`].
+    fn resend_count(&self) -> u64;
+
     /// Whether a pool takes no more data.
     fn is_full(&self, pool: PoolId) -> bool;
 
@@ -39,6 +42,10 @@ pub trait Io {
 impl<H: Host> Io for H {
     fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
         self.ask_then(request, then);
+    }
+
+    fn resend_count(&self) -> u64 {
+        self.resends()
     }
 
     fn is_full(&self, id: PoolId) -> bool {

@@ -5,8 +5,9 @@
 
 use crate::error::{Error, Result};
 use crate::io::call;
+use crate::planted::Bug;
 use crate::records::Bucket;
-use crate::store::{Bug, Store, Transfer};
+use crate::store::{Store, Transfer};
 use crate::transaction::Transaction;
 use crate::version::Part;
 use bytes::Bytes;
@@ -28,7 +29,10 @@ pub(crate) struct Lease {
     pub parts: Vec<Part>,
     /// Of its row, while there is one.
     pub stamp: Option<u64>,
+    /// By the OSDs' clock.
     expires: u64,
+    /// When its term began, by this gateway's clock.
+    saved: u64,
     writes: VecDeque<Transfer>,
 }
 
@@ -42,6 +46,7 @@ impl Lease {
             parts: Vec::new(),
             stamp: None,
             expires: 0,
+            saved: 0,
             writes: VecDeque::new(),
         }
     }
@@ -56,7 +61,8 @@ impl Lease {
     /// Stores the lease's parts, with a new time of expiry.
     pub async fn save(&mut self) -> Result<()> {
         let mut transaction = Transaction::new(&self.store, &self.bucket, &self.name);
-        let expires = self.store.seconds() + self.store.tuning.lease;
+        let saved = self.store.seconds();
+        let expires = self.store.recent_osd_seconds().await + self.store.tuning.lease;
         let stamp = transaction.commit.stamp;
         let payload = encode(&self.parts);
         let row =
@@ -72,11 +78,12 @@ impl Lease {
 
         self.stamp = Some(stamp);
         self.expires = expires;
+        self.saved = saved;
         Ok(())
     }
 
     pub async fn renew(&mut self) -> Result<()> {
-        let is_due = self.store.seconds() + self.store.tuning.lease / 2 >= self.expires;
+        let is_due = self.saved.abs_diff(self.store.seconds()) >= self.store.tuning.lease / 2;
         if is_due { self.save().await } else { Ok(()) }
     }
 

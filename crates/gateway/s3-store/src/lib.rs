@@ -8,6 +8,7 @@
 mod accounts;
 mod buckets;
 mod check;
+mod clock;
 mod error;
 pub mod fuzz;
 mod garbage;
@@ -22,6 +23,8 @@ mod listing;
 mod manifest;
 pub mod notify;
 mod objects;
+mod pin;
+mod planted;
 mod quota;
 mod reader;
 pub mod records;
@@ -45,9 +48,10 @@ pub use lifecycle::{DAY_MS, expiration};
 pub use listing::{Entry, Listing, Marker, Query};
 pub use manifest::{DYNAMIC_MARK, STATIC_MARK, multipart_etag, stored_header};
 pub use objects::{Condition, Deletion};
+pub use planted::Bug;
 pub use quota::Reservation;
 pub use reader::Reader;
-pub use store::{Bug, Store, Tuning, Usage};
+pub use store::{Store, Tuning, Usage};
 pub use usage::{Traffic, UsageRecord};
 pub use version::{
     Attributes, Blob, Checksum, Content, Encryption, Grant, Object, Owner, Part, Retention, Upload, Version,

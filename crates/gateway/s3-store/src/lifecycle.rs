@@ -4,9 +4,10 @@ use crate::error::{Error, Result};
 use crate::listing::{Entry, Query};
 use crate::notify::{Cause, Origin};
 use crate::objects::{Condition, Deletion};
+use crate::planted::Bug;
 use crate::records::{Bucket, DeletedProject, LifecycleRule};
 use crate::registry::key;
-use crate::store::{Bug, Store};
+use crate::store::Store;
 use crate::version::Version;
 
 /// A day in milliseconds.

@@ -5,8 +5,9 @@
 
 use crate::error::{Error, Result};
 use crate::io::concat;
+use crate::planted::Bug;
 use crate::records::Bucket;
-use crate::store::{Bug, Store};
+use crate::store::Store;
 use crate::version::{Upload, Version, VersionId};
 use bytes::Bytes;
 use cls::s3::table::{CURRENT, UPLOADS, VERSIONS};

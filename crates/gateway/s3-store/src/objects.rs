@@ -124,6 +124,10 @@ impl History {
         }
     }
 
+    pub fn named(&self) -> Option<&Version> {
+        self.named.as_ref().map(|stored| &stored.version)
+    }
+
     pub fn latest(&self) -> Option<&Version> {
         self.newest.first().map(|stored| &stored.version)
     }
@@ -284,7 +288,7 @@ impl Store {
             let mut version = self.stamped(bucket, unstamped.clone());
 
             if is_blind {
-                // The current version, if any, has neither an id nor a lock, and there are no others.
+                // Any current version is older, and has neither an id nor a lock. There are no others.
                 transaction.expect(transaction.key(CURRENT, &[]), 1, None);
                 transaction.expect(transaction.key(VERSIONS, &[]), 1, Some(Vec::new()));
                 add(&mut transaction, &version, content.row());

@@ -2,24 +2,25 @@
 
 use crate::error::{Error, Result};
 use crate::io::unless_absent;
-use crate::lease::LEASE;
+use crate::pin::Pin;
+use crate::planted::Bug;
 use crate::records::Bucket;
 use crate::store::{Store, Transfer};
-use crate::transaction::Transaction;
 use crate::version::{Blob, Version};
 use bytes::Bytes;
-use cls::s3::{Change, Row, table};
 use rados_core::Op;
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 
-/// Reads ahead a little. While it lives, its version's data stays, even if that is deleted.
+/// Reads ahead a little. Once it has given its first bytes, it gives the rest even if its version is deleted.
 pub struct Reader {
     store: Store,
     spans: VecDeque<(Blob, Range<u64>)>,
     reads: VecDeque<(Transfer, u64)>,
-    _alive: Rc<()>,
+    /// `None` if there is nothing to read.
+    pin: Option<Pin>,
+    has_begun: bool,
 }
 
 impl Reader {
@@ -41,9 +42,40 @@ impl Reader {
             }
         }
 
+        if !self.has_begun && !self.store.has(Bug::NoPin) {
+            self.secure_rest().await?;
+            self.has_begun = true;
+        }
+
         let Some((read, length)) = self.reads.pop_front() else { return Ok(None) };
         let bytes = unless_absent(read.pending.clone().await)?.ok_or(Error::DataGone)?.output(0);
-        if bytes.len() as u64 == length { Ok(Some(bytes)) } else { Err(Error::Damaged("A chunk")) }
+        if bytes.len() as u64 != length {
+            return Err(Error::Damaged("A chunk"));
+        }
+
+        if let Some(pin) = &mut self.pin {
+            if !self.spans.is_empty() || !self.reads.is_empty() {
+                pin.renew().await;
+            } else if let Some(removal) = pin.release() {
+                // A command may end right after its last read.
+                removal.await;
+            }
+        }
+        Ok(Some(bytes))
+    }
+
+    /// Pins the version. A short read saves those writes: it waits for all its chunks instead.
+    async fn secure_rest(&mut self) -> Result<()> {
+        if let Some(pin) = self.pin.as_mut().filter(|_| !self.spans.is_empty()) {
+            return Box::pin(pin.acquire()).await;
+        }
+
+        for (read, _) in self.reads.iter().skip(1) {
+            let result = read.pending.clone().await;
+            read.pending.resolve(result.clone());
+            unless_absent(result)?.ok_or(Error::DataGone)?;
+        }
+        Ok(())
     }
 }
 
@@ -58,36 +90,7 @@ impl Store {
     ) -> Reader {
         let spans: VecDeque<_> =
             spans.into_iter().filter(|(blob, range)| !range.is_empty() && blob.chunk > 0).collect();
-        let alive = Rc::new(());
-        let needs_one_read = spans.len() <= 1 && spans.iter().all(|(blob, range)| range.end <= blob.chunk);
-        if !needs_one_read {
-            let pin = self.clone().pin(bucket.clone(), name.to_owned(), version.id, Rc::downgrade(&alive));
-            self.io.start(Box::pin(pin));
-        }
-
-        Reader { store: self.clone(), spans, reads: VecDeque::new(), _alive: alive }
-    }
-
-    /// Keeps a lease behind the key that the version has as garbage, once a read lasts. If that fails, the
-    /// read may break off, but it never gives other bytes.
-    async fn pin(self, bucket: Rc<Bucket>, name: String, version: u64, reader: Weak<()>) {
-        let id = self.io.draw();
-        let mut is_stored = false;
-        loop {
-            self.pause(self.tuning.grace / 3).await;
-            let is_reading = reader.strong_count() > 0;
-            if is_reading || is_stored {
-                let mut transaction = Transaction::new(&self, &bucket, &name);
-                let key = transaction.key(table::TASKS, &[version, id]);
-                let row = Row { time: self.seconds() + self.tuning.grace, value: LEASE, ..Row::default() };
-                transaction.push(if is_reading { Change::Put(key, row) } else { Change::Remove(key) });
-                transaction.commit.adds = is_reading;
-                is_stored |= transaction.commit().await.is_ok();
-            }
-
-            if !is_reading {
-                return;
-            }
-        }
+        let pin = (!spans.is_empty()).then(|| Pin::new(self, bucket, name, version));
+        Reader { store: self.clone(), spans, reads: VecDeque::new(), pin, has_begun: false }
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::error::{Error, Result};
 use crate::io::{Io, Pending, request, unless_absent, unless_canceled};
+use crate::planted::Bug;
 use bytes::Bytes;
 use rados_core::op::{self, Cmp, Pairs};
 use rados_core::pool::key_set;
@@ -20,6 +21,8 @@ use types::PoolId;
 pub(crate) const OBJECT: &str = "registry";
 const CACHED_MAX: usize = 20_000;
 const PAGE: u64 = 256;
+/// Two changes that draw the same receipt at the same time conflict, and one is repeated.
+const RECEIPTS: u64 = 256;
 
 /// The keys of records.
 pub mod key {
@@ -66,6 +69,10 @@ pub mod key {
         format!("count {user}")
     }
 
+    pub(crate) fn receipt(number: u64) -> String {
+        format!("receipt {number}")
+    }
+
     pub(crate) const TOMBSTONES: &str = "tombstone ";
 
     pub(crate) fn tombstone(bucket: u64) -> String {
@@ -81,6 +88,7 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 pub struct Registry {
     io: Rc<dyn Io>,
     pool: PoolId,
+    bug: Option<Bug>,
     version: Cell<u64>,
     cache: RefCell<BTreeMap<String, Option<Rc<dyn Any>>>>,
     /// Who waits for the next query. `None` while none is under way.
@@ -88,8 +96,15 @@ pub struct Registry {
 }
 
 impl Registry {
-    pub(crate) fn new(io: Rc<dyn Io>, pool: PoolId) -> Rc<Registry> {
-        Rc::new(Registry { io, pool, version: 0.into(), cache: RefCell::default(), waiting: None.into() })
+    pub(crate) fn new(io: Rc<dyn Io>, pool: PoolId, bug: Option<Bug>) -> Rc<Registry> {
+        Rc::new(Registry {
+            io,
+            pool,
+            bug,
+            version: 0.into(),
+            cache: RefCell::default(),
+            waiting: None.into(),
+        })
     }
 
     fn submit(&self, op: Op) -> Pending {
@@ -231,6 +246,16 @@ impl Update<'_> {
             return Ok(true);
         }
 
+        // Records can return to what was read, and a resend would then bring back a deleted bucket or key. So
+        // each change also replaces a random number, which never returns.
+        let registry = self.registry;
+        let key = key::receipt(registry.io.draw() % RECEIPTS);
+        let receipt = registry.io.draw();
+        self.get::<u64>(&key).await?;
+        if !cfg!(feature = "planted") || registry.bug != Some(Bug::NoReceipt) {
+            self.put(&key, &receipt);
+        }
+
         let guard = |op: Op, (key, value): (&String, &Bytes)| op.cmp_omap(key.as_bytes(), Cmp::Eq, value);
         let guarded = self.read.iter().fold(Op::write().create(false), guard);
         let (removed, set): (Pairs, Pairs) = self
@@ -239,6 +264,21 @@ impl Update<'_> {
             .map(|(key, value)| (key.into(), value))
             .partition(|pair| pair.1.is_empty());
         let op = guarded.omap_set(&set).omap_remove(&removed.into_keys().collect());
-        Ok(unless_canceled(self.registry.submit(op).await)?)
+
+        let resends = registry.io.resend_count();
+        let is_stored = unless_canceled(registry.submit(op).await)?;
+        if is_stored || registry.io.resend_count() == resends {
+            return Ok(is_stored);
+        }
+
+        // The resend may have been refused because of the first run.
+        let (found, _) = registry.read(&key).await?;
+        if found == self.read[&key] {
+            Ok(false)
+        } else if parse::<u64>(&found)? == receipt {
+            Ok(true)
+        } else {
+            Err(Error::InDoubt)
+        }
     }
 }

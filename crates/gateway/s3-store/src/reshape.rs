@@ -7,8 +7,9 @@ use crate::error::Result;
 use crate::index::{FIRST, Header};
 use crate::io::{call, concat, unless_absent};
 use crate::notify::is_event;
+use crate::planted::Bug;
 use crate::records::Bucket;
-use crate::store::{Bug, Store};
+use crate::store::Store;
 use bytes::Bytes;
 use cls::s3::{Counters, Detail, Import, Layout, Read, Reply, Require, Reshape, Scan, Split, decode, table};
 use messages::OsdFlags;
@@ -147,7 +148,7 @@ impl Store {
     /// Ends the split or merge that a shard is in.
     pub(crate) async fn settle(&self, bucket: &Bucket, shard: u64) -> Result<()> {
         loop {
-            let deadline = self.seconds() + self.tuning.fence;
+            let deadline = self.recent_osd_seconds().await + self.tuning.fence;
             let Some(Header { layout, .. }) = self.header(bucket, shard).await? else { return Ok(()) };
             if let Some(source) = layout.source {
                 // Once only: the target of a split that has just begun may have nothing to wait for yet.
@@ -189,7 +190,7 @@ impl Store {
         let done = if cuts.is_empty() {
             if target.source.is_some() {
                 self.add_to_directory(bucket, &target.low, id).await?;
-                let filled = Layout { source: None, filled: self.seconds(), ..target };
+                let filled = Layout { source: None, filled: self.osd_seconds().await, ..target };
                 if !self.reshape(bucket, id, filled, Require::Nothing).await? {
                     return Ok(());
                 }
@@ -257,7 +258,7 @@ impl Store {
 
     /// Removes an empty shard, so that listings need not pass it.
     pub(crate) async fn retire(&self, bucket: &Bucket, shard: u64, layout: Layout) -> Result<()> {
-        let is_old = self.seconds() > layout.filled + 2 * self.tuning.fence;
+        let is_old = self.recent_osd_seconds().await > layout.filled + 2 * self.tuning.fence;
         if shard == FIRST || !is_old || !is_settled(&layout) || layout.seal.is_some() {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 use crate::error::{Error, Result};
 use crate::io::{Io, Pending, request};
 use crate::notify::{Notifier, Origin};
+use crate::planted::Bug;
 use crate::quota::Count;
 use crate::records::{Bucket, Config, FORMAT, LEVEL_4_FORMAT, User};
 use crate::registry::{Registry, key};
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
-use types::PoolId;
+use types::{PoolId, Utime};
 
 /// Sizes, and times in seconds. Only tests change them.
 #[derive(Clone, Debug)]
@@ -30,9 +31,11 @@ pub struct Tuning {
     pub page_rows: u32,
     /// An upload that is silent for so long is given up.
     pub lease: u64,
-    /// Garbage stays for so long, so that reads can end or take a lease.
+    /// Garbage stays for so long, so that reads can end or pin their version.
     pub grace: u64,
-    /// A request that makes a shard counts for so long. Clocks may differ by as much.
+    /// A download may stand still for so long, as under radosgw's `rgw_gc_obj_min_wait`.
+    pub pin: u64,
+    /// A request that makes a shard counts for so long. The OSDs' clocks may differ by as much.
     pub fence: u64,
     /// Between two sweeps.
     pub sweep: u64,
@@ -56,6 +59,7 @@ impl Default for Tuning {
             page_rows: 1000,
             lease: 900,
             grace: 30,
+            pin: 7200,
             fence: 30,
             sweep: 300,
             lifecycle: 3600,
@@ -66,31 +70,12 @@ impl Default for Tuning {
     }
 }
 
-/// A mistake that the simulation must find.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
-    /// A commit does not check what it has read.
-    Unguarded,
-    /// A split copies only current versions.
-    SplitDropsVersions,
-    /// A listing ends with its first shard.
-    ListingStops,
-    /// A copy does not hold the data that it shares.
-    CopyHoldsNothing,
-    /// A chunk is written whenever it arrives.
-    NoDeadline,
-    /// Lifecycle rules remove locked versions.
-    LifecycleIgnoresLocks,
-    /// A bucket's deletion seals no shard.
-    NoSeal,
-    /// An event is only in its gateway's memory until it is queued.
-    NoOutbox,
-    /// An event is queued before its change is committed.
-    EventBeforeCommit,
-    /// A split does not copy events.
-    SplitDropsEvents,
-    /// A message that its webhook has refused is dropped.
-    NoRetry,
+/// What the registry's OSD has last said about the time.
+#[derive(Clone, Copy)]
+pub(crate) struct ClockReading {
+    /// By this gateway's clock.
+    pub asked: Utime,
+    pub seconds: u64,
 }
 
 /// What a bucket or a user has stored.
@@ -126,6 +111,7 @@ pub struct State {
     pub tuning: Tuning,
     pub(crate) pool: PoolId,
     pub(crate) notifier: Notifier,
+    pub(crate) clock_reading: Cell<Option<ClockReading>>,
     /// Shards by bucket and a name at which they have begun. Only hints.
     pub(crate) routes: RefCell<BTreeMap<(u64, Bytes), u64>>,
     /// Buckets and shards that this gateway is splitting.
@@ -157,13 +143,14 @@ impl Store {
     /// The store whose registry and indexes are in this pool.
     pub fn new(io: Rc<dyn Io>, pool: PoolId, tuning: Tuning) -> Store {
         let (routes, splitting, garbage, counted, chunks_in_flight) = Default::default();
-        let registry = Registry::new(io.clone(), pool);
+        let registry = Registry::new(io.clone(), pool, tuning.bug);
         let state = Rc::new(State {
             io,
             registry,
             tuning,
             pool,
             notifier: Notifier::default(),
+            clock_reading: Cell::default(),
             routes,
             splitting,
             garbage,
@@ -185,6 +172,7 @@ impl Store {
         self.io.time().as_nanos() / 1_000_000
     }
 
+    /// By this gateway's clock.
     pub(crate) fn seconds(&self) -> u64 {
         self.io.time().sec.into()
     }

@@ -128,7 +128,7 @@ impl Store {
         let bucket = nameless(tombstone.id);
         let key = key::tombstone(tombstone.id);
         if !tombstone.is_drained {
-            let is_old = self.seconds() > tombstone.deleted / 1000 + 2 * self.tuning.fence;
+            let is_old = self.osd_seconds().await > tombstone.deleted / 1000 + 2 * self.tuning.fence;
             match self.drain(&bucket, age).await {
                 Ok(true) if is_old => {}
                 // Without a shard, another gateway is ahead.

@@ -2,8 +2,9 @@
 
 use crate::error::{Error, Result};
 use crate::io::call;
+use crate::planted::Bug;
 use crate::records::Bucket;
-use crate::store::{Bug, Store};
+use crate::store::Store;
 use bytes::Bytes;
 use cls::s3::{Change, Commit, Committed, Detail, Expect, Row, Scan, decode, key};
 use messages::OsdFlags;
@@ -75,8 +76,14 @@ impl<'a> Transaction<'a> {
 
         // Without RETURNVEC, an OSD returns no output of a write.
         let op = call(Op::write().with_flags(OsdFlags::RETURNVEC), "commit", &commit);
+        let resends = store.io.resend_count();
         let (shard, reply) = match store.on_shard(bucket, &commit.name, op).await {
             Ok(done) => done,
+            Err(Error::Rados(Errno::ECANCELED))
+                if store.io.resend_count() != resends && !store.has(Bug::TrustsRefusal) =>
+            {
+                return Box::pin(confirm(store, bucket, commit)).await.map(|()| true);
+            }
             Err(Error::Rados(Errno::ECANCELED)) => return Ok(false),
             Err(error) => return Err(error),
         };
@@ -91,4 +98,21 @@ impl<'a> Transaction<'a> {
         }
         Ok(true)
     }
+}
+
+/// Looks for the stamp of a commit whose resend was refused, perhaps because of its own first run.
+///
+/// Without the stamp nothing is known, since others may have changed its rows. The caller must then neither
+/// repeat the change, nor tell its client that a precondition has failed.
+async fn confirm(store: &Store, bucket: &Bucket, commit: Commit) -> Result<()> {
+    let mut scans = Vec::new();
+    for change in commit.changes {
+        if let Change::Put(key, _) | Change::Move(_, key, _) = change {
+            scans.push(Scan { prefix: key, max: 1, ..Scan::default() });
+        }
+    }
+
+    let (_, reply) = store.read(bucket, commit.name, scans).await?;
+    let mut rows = reply.found.into_iter().flat_map(|found| found.rows).filter_map(|(_, row)| row);
+    if rows.any(|row| row.stamp == commit.stamp) { Ok(()) } else { Err(Error::InDoubt) }
 }

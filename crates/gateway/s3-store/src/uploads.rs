@@ -84,15 +84,20 @@ impl Store {
         let [initiated, id] = suffix(id)?;
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
-            let mut probes = vec![Probe(transaction.key(UPLOADS, &[initiated, id]), 1, Detail::Values)];
+            let upload_key = transaction.key(UPLOADS, &[initiated, id]);
+            let part_key = transaction.key(PARTS, &[initiated, id, part.number.into()]);
+
+            // An empty part has no lease, so only the guard on its own row refuses a resend.
+            let mut probes =
+                vec![Probe(upload_key, 1, Detail::Values), Probe(part_key.clone(), 1, Detail::Values)];
             probes.extend(content.lease_probe(&transaction));
 
             let found: Vec<Rows> = transaction.read(probes).await?.collect();
             upload(found.first())?;
-            content.check_lease(found.get(1))?;
+            content.check_lease(found.get(2))?;
 
             let row = Row { id: self.io.draw(), bytes: part.size, value: encode(&part), ..content.row() };
-            transaction.push(Change::Put(transaction.key(PARTS, &[initiated, id, part.number.into()]), row));
+            transaction.push(Change::Put(part_key, row));
             transaction.commit.adds = true;
             content.lease.iter().for_each(|lease| lease.redeem(&mut transaction));
             if transaction.commit().await? {

@@ -3,8 +3,9 @@
 use crate::error::{Error, Result};
 use crate::io::call;
 use crate::lease::Lease;
+use crate::planted::Bug;
 use crate::records::{Bucket, REDUCED_REDUNDANCY, STANDARD};
-use crate::store::{Bug, Store};
+use crate::store::Store;
 use crate::version::{Blob, Content, Part};
 use bytes::{Bytes, BytesMut};
 use cls::s3::{Row, WRITER, encode};

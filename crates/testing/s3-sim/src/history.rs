@@ -39,7 +39,7 @@ pub enum Outcome {
 pub struct Event {
     pub operation: Operation,
     pub began: u64,
-    /// `None` if its gateway died: it may have happened at any later time, or never.
+    /// `None` if its gateway died or is in doubt: it may have happened at any later time, or never.
     pub end: Option<(u64, Outcome)>,
 }
 

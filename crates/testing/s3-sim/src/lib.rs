@@ -1,4 +1,4 @@
-//! Three S3 gateways on one thread, with crashes, stalls, outages, late and repeated requests, and wrong clocks.
+//! Three S3 gateways on one thread, with crashes, stalls, outages, repeated requests and wrong clocks.
 //!
 //! Ring 4. The stores are the real ones, with tiny shards and chunks, and so are the OSD's operations and
 //! classes. One seed repeats a run exactly.

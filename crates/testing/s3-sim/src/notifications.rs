@@ -79,7 +79,7 @@ pub async fn audit(world: &World, store: &Store, received: &Received) -> Result<
 }
 
 fn compare(world: &World, topic: &str, received: &[(String, Message)]) {
-    let mut expected = world.changes.borrow().clone();
+    let mut expected = world.changes.borrow().by_stamp.clone();
     expected.retain(|_, change| topic == TOPICS[0] || change.name.starts_with(PREFIX.as_bytes()));
 
     let mut notified = BTreeSet::new();

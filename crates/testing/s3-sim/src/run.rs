@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The bugs that `--inject` plants.
-pub const PLANTED: [(&str, Bug); 11] = [
+pub const PLANTED: [(&str, Bug); 15] = [
     ("unguarded", Bug::Unguarded),
     ("split-drops-versions", Bug::SplitDropsVersions),
     ("listing-stops", Bug::ListingStops),
@@ -27,6 +27,10 @@ pub const PLANTED: [(&str, Bug); 11] = [
     ("event-before-commit", Bug::EventBeforeCommit),
     ("split-drops-events", Bug::SplitDropsEvents),
     ("no-retry", Bug::NoRetry),
+    ("no-pin", Bug::NoPin),
+    ("own-clock", Bug::OwnClock),
+    ("trusts-refusal", Bug::TrustsRefusal),
+    ("no-receipt", Bug::NoReceipt),
 ];
 const GATEWAYS: usize = 3;
 const CLIENTS_EACH: u32 = 3;
@@ -157,6 +161,7 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
         page_rows,
         lease: 12,
         grace: 3,
+        pin: 90,
         fence: 4,
         sweep: 15,
         bug,

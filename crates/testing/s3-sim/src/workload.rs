@@ -33,6 +33,8 @@ pub struct Records {
     pub versions: RefCell<BTreeMap<(ObjectKey, VersionId), (u64, bool)>>,
     /// Those that somebody has tried to remove.
     targeted: RefCell<BTreeSet<u64>>,
+    /// The ids of buckets whose deletion was acknowledged.
+    deleted_buckets: RefCell<BTreeSet<u64>>,
     pub counts: RefCell<BTreeMap<&'static str, u64>>,
     pub operations_left: Cell<u64>,
     /// Of each bucket.
@@ -92,12 +94,12 @@ impl Client {
         }));
     }
 
-    /// Records an operation around its work. Without an outcome it has had no effect.
+    /// Records an operation around its work.
     async fn record(
         &self,
         key: ObjectKey,
         operation: Operation,
-        work: impl Future<Output = Option<Outcome>>,
+        work: impl Future<Output = Result<Outcome, Error>>,
     ) {
         let at = {
             let mut histories = self.records.histories.borrow_mut();
@@ -110,8 +112,11 @@ impl Client {
         let mut histories = self.records.histories.borrow_mut();
         let event = &mut histories.get_mut(&key).expect("it was begun")[at];
         match outcome {
-            Some(outcome) => event.end = Some((self.world.tick(), outcome)),
-            None => event.began = u64::MAX,
+            Ok(outcome) => event.end = Some((self.world.tick(), outcome)),
+            Err(Error::InDoubt) => self.records.count("in doubt"),
+            // It has had no effect.
+            Err(Error::LeaseExpired) => event.began = u64::MAX,
+            Err(e) => panic!("{key:?}: {e}"),
         }
     }
 
@@ -157,7 +162,10 @@ impl Client {
 
         let seconds = self.seconds_since(began);
         assert_eq!(error, Error::DataGone, "{name}");
-        assert!(read.is_empty() || seconds >= 90, "a download breaks off after {seconds} s");
+        assert!(
+            read.is_empty() || seconds >= self.store.tuning.pin,
+            "a download breaks off after {seconds} s"
+        );
 
         let now = self.store.get(bucket, name, Some(version.version_id())).await;
         assert!(!now.is_ok_and(|now| now.version.id == version.id), "{name} has lost its data");
@@ -316,7 +324,7 @@ impl Client {
         key: ObjectKey,
         result: Result<Option<Version>, Error>,
         is_locked: bool,
-    ) -> Option<Outcome> {
+    ) -> Result<Outcome, Error> {
         match result {
             Ok(added) => {
                 let named = added.filter(|version| !version.is_null);
@@ -324,11 +332,10 @@ impl Client {
                     .versions
                     .borrow_mut()
                     .extend(named.map(|new| ((key, new.version_id()), (token(&new), is_locked))));
-                Some(Outcome::Done)
+                Ok(Outcome::Done)
             }
-            Err(Error::PreconditionFailed | Error::NoSuchKey | Error::Locked) => Some(Outcome::Refused),
-            Err(Error::LeaseExpired) => None,
-            Err(e) => panic!("{key:?}: {e}"),
+            Err(Error::PreconditionFailed | Error::NoSuchKey | Error::Locked) => Ok(Outcome::Refused),
+            Err(error) => Err(error),
         }
     }
 
@@ -440,17 +447,18 @@ impl Client {
 
     /// No deletion of a bucket may succeed while it has an acknowledged object.
     async fn race_with_deletion(&self) -> Result<(), Error> {
+        let deleted = self.records.deleted_buckets.borrow().clone();
         let bucket = match self.bucket(BRIEF).await {
             Err(Error::NoSuchBucket) => return self.create_bucket(BRIEF).await,
             bucket => bucket?,
         };
+        assert!(!deleted.contains(&bucket.id), "the deleted bucket {:x} has come back", bucket.id);
 
         if self.world.below(2) == 0 {
-            return self
-                .store
-                .delete_bucket(&bucket)
-                .await
-                .inspect(|()| self.records.count("deleted buckets"));
+            self.store.delete_bucket(&bucket).await?;
+            self.records.deleted_buckets.borrow_mut().insert(bucket.id);
+            self.records.count("deleted buckets");
+            return Ok(());
         }
 
         let name = self.world.tick().to_string();
@@ -515,6 +523,7 @@ impl Client {
                     assert!(seconds >= self.store.tuning.lease / 2, "a lease has expired after {seconds} s");
                     self.records.count("given up");
                 }
+                Err(Error::InDoubt) => self.records.count("in doubt"),
                 Err(Error::DataGone) => self.records.count("given up"),
                 Err(e) => panic!("an operation fails: {e}"),
             }

@@ -1,6 +1,6 @@
 //! [`World`]: tasks, a clock, and an OSD for each pool behind a network that keeps no order.
 
-use crate::changes::ObjectChange;
+use crate::changes::ChangeLog;
 use crate::faults::Faults;
 use bytes::Bytes;
 use messages::osd_op::OpReply;
@@ -69,8 +69,7 @@ pub struct World {
     pub is_full: Cell<bool>,
     /// The format level in use.
     pub storage_level: Cell<u16>,
-    /// What the OSD has committed, by stamp.
-    pub(crate) changes: RefCell<BTreeMap<u64, ObjectChange>>,
+    pub(crate) changes: RefCell<ChangeLog>,
     agenda: RefCell<Agenda<Event>>,
     /// With their processes.
     tasks: RefCell<BTreeMap<u64, (u64, LocalFuture<'static, ()>)>>,
@@ -219,7 +218,7 @@ impl World {
 
         let outcome = harness.run(&String::from_utf8_lossy(&request.object.name), &request.ops);
         if outcome.result >= 0 {
-            self.changes.borrow_mut().extend(ObjectChange::of(request));
+            self.changes.borrow_mut().record(request);
         }
 
         let reply =
@@ -320,6 +319,10 @@ impl Io for Handle {
         let world = self.world();
         world.in_flight.update(|count| count + 1);
         world.after(world.delay(), None, move || process.arrive(request, then));
+    }
+
+    fn resend_count(&self) -> u64 {
+        self.0.resends.get()
     }
 
     fn is_full(&self, _: PoolId) -> bool {

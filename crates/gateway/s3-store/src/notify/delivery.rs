@@ -9,7 +9,8 @@ use super::queue::{QueueHead, QueueState, Queued, no_messages, put_message};
 use super::settings::Topic;
 use super::state::{Webhooks, Worker};
 use crate::error::Result;
-use crate::store::{Bug, Store};
+use crate::planted::Bug;
+use crate::store::Store;
 use cls::s3::{Change, Commit};
 use std::time::Duration;
 

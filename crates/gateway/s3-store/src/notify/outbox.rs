@@ -3,8 +3,9 @@
 use super::event::{Action, Cause, Event, Message, Origin, OutboxEntry, Target, selects};
 use crate::error::{Error, Result};
 use crate::io::concat;
+use crate::planted::Bug;
 use crate::records::Bucket;
-use crate::store::{Bug, Store};
+use crate::store::Store;
 use crate::transaction::Transaction;
 use crate::version::Version;
 use cls::s3::table::TASKS;
@@ -50,7 +51,8 @@ impl Store {
         }
 
         let entry = OutboxEntry { event, owner: bucket.owner.clone(), targets };
-        let row = Row { time: self.seconds(), value: concat(&[EVENT, &encode(&entry)]), ..Row::default() };
+        let time = self.recent_osd_seconds().await;
+        let row = Row { time, value: concat(&[EVENT, &encode(&entry)]), ..Row::default() };
         if self.has(Bug::EventBeforeCommit) {
             self.relay_event(bucket, &row).await?;
         }

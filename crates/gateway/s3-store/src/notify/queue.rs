@@ -141,7 +141,7 @@ impl Store {
             }
 
             // The deadline is taken before the topic is seen, so that its tombstone outlasts the request.
-            let deadline = self.seconds() + self.tuning.fence;
+            let deadline = self.osd_seconds().await + self.tuning.fence;
             if self.reload_topic(owner, &target.topic_name, topic).await?.is_none() {
                 return Ok(());
             }

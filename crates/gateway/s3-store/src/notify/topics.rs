@@ -119,7 +119,7 @@ impl Store {
 
         let tombstones = self.registry.list::<(u64, Option<u64>)>(TOMBSTONES, "", usize::MAX).await?;
         for (_, (id, first_seen)) in tombstones {
-            let now = self.seconds();
+            let now = self.osd_seconds().await;
             let is_old = first_seen.is_some_and(|seen| now > seen + 2 * self.tuning.fence);
             self.remove_queue(id).await?;
 

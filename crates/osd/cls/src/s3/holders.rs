@@ -12,6 +12,11 @@ pub const HOLDERS: &str = "holders";
 pub const WRITER: u64 = 0;
 const HOLDERS_MAX: usize = 1000;
 
+/// The second on the OSD's clock, from which gateways reckon deadlines.
+pub(super) fn now(ctx: &mut dyn ClsContext, _: &Bytes) -> Result<Bytes, ClsError> {
+    Ok(encode(&u64::from(ctx.now().sec)))
+}
+
 /// ETIMEDOUT once the OSD's clock has passed the given second.
 pub(super) fn before(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let is_late = u64::from(ctx.now().sec) > decode::<u64>(input)?;

@@ -25,6 +25,7 @@ pub const CLASS: Class = Class {
         Method::rw("commit", shard::commit),
         Method::rw("import", shard::import),
         Method::rw("reshape", shard::reshape),
+        Method::r("now", holders::now),
         Method::w("before", holders::before),
         Method::rw("hold", holders::hold),
         Method::rw("release", holders::release),

@@ -116,7 +116,7 @@ s3_records! {
         stamp: u64,
         /// Ends its key once it is garbage.
         id: u64,
-        /// In seconds: when garbage became so, or when a lease ends.
+        /// In seconds: when garbage became so, or when a lease ends. Of a version, its sequence.
         time: u64,
         /// Objects that it counts as.
         objects: u8,
@@ -136,7 +136,7 @@ s3_records! {
         prefix: Bytes,
         /// How many count.
         max: u32,
-        /// Their stamps; `None` for any rows that are not [`Row::is_guarded`].
+        /// Their stamps; `None` for any rows that are not [`Row::is_guarded`], and older than their new row.
         stamps: Option<Vec<u64>>,
     }
     /// The input of `commit`: changes to the rows of one name.

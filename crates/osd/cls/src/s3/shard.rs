@@ -198,6 +198,13 @@ impl<'a> Shard<'a> {
     }
 }
 
+/// Whether the changes would replace a row by one that is no newer, as a commit does that runs a second time.
+fn puts_older(changes: &[Change], key: &Bytes, present: &Row) -> bool {
+    changes
+        .iter()
+        .any(|change| matches!(change, Change::Put(at, new) if at == key && new.time <= present.time))
+}
+
 pub(super) fn commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let Commit { name, stamp, adds, expects, changes } = decode(input)?;
     let layout = layout(ctx)?;
@@ -215,7 +222,7 @@ pub(super) fn commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, C
         let rows = rows.collect::<Result<Vec<Row>, Errno>>()?;
         let holds = match expect.stamps {
             Some(stamps) => rows.iter().map(|row| row.stamp).eq(stamps),
-            None => rows.iter().all(|row| !row.is_guarded),
+            None => rows.iter().all(|row| !row.is_guarded && !puts_older(&changes, &expect.prefix, row)),
         };
         if !holds {
             return Err(Errno::ECANCELED.into());

@@ -88,6 +88,20 @@ fn space_returns_within_a_minute_but_not_under_a_download() {
 }
 
 #[test]
+fn a_download_outlasts_an_hour_in_which_its_gateway_stands_still() {
+    let rig = with_bucket();
+    let data = data(900_000);
+    rig.ok(request("PUT /bucket/key"), data.clone());
+    let download = rig.begin("alice", request("GET /bucket/key"), "");
+    rig.ok(request("PUT /bucket/key"), "replaced");
+
+    rig.world.jump(3600);
+    let other = rig.world.store(rig.store.tuning.clone());
+    rig.world.block_on(async move { other.sweep(other.tuning.grace).await }).unwrap();
+    assert!(rig.finish(download).unwrap().body == data);
+}
+
+#[test]
 fn a_refused_upload_leaves_nothing() {
     let rig = with_bucket();
     let wrong = request("PUT /bucket/key").with("x-amz-checksum-crc32", "AAAAAA==");
