@@ -108,7 +108,7 @@ same(f"volume-{three}" in rbd.RBD().list(POOLS["ceph"]), True)
 say("a move waits for a client that has the image open, can be cancelled, and gives up for a snapshot that would be lost")
 with rbd.Image(POOLS["ceph"], f"volume-{three}") as disk:
     ok(f"volume migrate --lock-volume --host loligo@fast {three}")
-    wait("whether the cloud says why it waits", lambda: "has image" in message(three), True)
+    wait("whether the cloud says why it waits", lambda: "is in use" in message(three), True)
     same(cloud.find("volume", three)["status"], "maintenance")
     cinder(f"reset-state --reset-migration-status {three}")
     await_end(three, "twin", "error")
