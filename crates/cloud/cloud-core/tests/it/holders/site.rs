@@ -5,10 +5,10 @@
 
 use super::storage::{Stamp, Storage};
 use cloud_core::fuzz::Scene;
-use cloud_state::compute::{Plug, Server, Step};
+use cloud_state::compute::{Server, Step};
 use cloud_state::jobs::JobSpec;
 use cloud_state::storage::{Backend, CephPool, Gateways, Owner};
-use cloud_state::volume::{MovePhase, VolumeJob};
+use cloud_state::volume::{AttachmentStatus, AttachmentsBy, MovePhase, VolumeJob};
 use host_state::disk_copy::{DiskCopy, Phase, Report, Status};
 use host_state::{AgentReport, DesiredHostState, ObservedServer};
 use serde_json::json;
@@ -190,11 +190,14 @@ impl Site {
 
     fn awaits_host(&self) -> bool {
         let state = self.scene.state();
-        let waits = |server: &Server| match server.step() {
-            Some(step) => matches!(step, Step::Host(_) | Step::Restart { .. }),
-            None => server.disks.iter().any(|disk| disk.plug == Plug::Coming),
-        };
-        state.compute.servers.iter().any(waits)
+        let disk = self.scene.names.get("$disk").map(String::as_str);
+        let mut users =
+            disk.into_iter().flat_map(|id| state.volume.attachments.by(AttachmentsBy::Volume(id)));
+        let is_plugging = users.any(|a| a.is_kept && a.status == AttachmentStatus::Attaching);
+
+        let waits = |server: &Server| matches!(server.step(), Some(Step::Host(_) | Step::Restart { .. }));
+        is_plugging
+            || state.compute.servers.iter().any(waits)
             || state
                 .volume
                 .moves
