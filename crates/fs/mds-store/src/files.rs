@@ -70,6 +70,12 @@ impl Store {
     /// Asks a cached file's objects for its size and time, as far as its writers could write.
     /// [`Output::Probed`] follows, and the inode stays as it is.
     pub fn probe(&mut self, ino: Ino) {
+        // An object that is not cut yet would give the size from before the truncation.
+        if self.jobs.truncations.contains_key(&ino) {
+            self.jobs.deferred_probes.insert(ino);
+            return;
+        }
+
         let inode = self.cache.cached(ino).inode();
         let objects = 0..inode.layout.object_count(inode.size.max(inode.client_ranges.max_size()));
         let kind = JobKind::Probe { size: 0, mtime: Utime::ZERO };
@@ -186,5 +192,9 @@ impl Store {
         txn.blob.truncate_finish.insert(ino, segment.0);
         txn.commit();
         self.output(Output::Truncated(ino));
+
+        if self.jobs.deferred_probes.remove(&ino) {
+            self.probe(ino);
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::directory::Key;
 use crate::output::{Output, Seq, Wait};
+use crate::write_order::WriteOrder;
 use bytes::Bytes;
 use fs_types::stored::JournalHeader;
 use fs_types::{DirFrag, Ino};
@@ -81,6 +82,7 @@ pub(crate) struct Io {
     pending: BTreeMap<AskId, (Purpose, Bytes)>,
     /// Each waits for an event. They leave in order.
     held: VecDeque<(Seq, AskId, Ask)>,
+    order: WriteOrder,
 }
 
 /// The request for an operation. Writes go through although the pool is full, or users could not delete.
@@ -110,9 +112,15 @@ impl Io {
         self.pending.insert(id, (purpose, request.object.name.clone()));
 
         if seq <= self.durable {
-            self.outputs.push_back(Output::Rados(id, request));
+            self.dispatch(id, request);
         } else {
             self.held.push_back((self.last, id, request));
+        }
+    }
+
+    fn dispatch(&mut self, id: AskId, request: Ask) {
+        if let Some(request) = self.order.admit(id, request) {
+            self.outputs.push_back(Output::Rados(id, request));
         }
     }
 
@@ -123,11 +131,18 @@ impl Io {
     pub fn set_durable(&mut self, seq: Seq) {
         self.durable = seq;
         let released = self.held.partition_point(|(after, ..)| *after <= seq);
-        self.outputs.extend(self.held.drain(..released).map(|(_, id, request)| Output::Rados(id, request)));
+        for (_, id, request) in self.held.drain(..released).collect::<Vec<_>>() {
+            self.dispatch(id, request);
+        }
+
         self.outputs.push_back(Output::Durable(seq));
     }
 
     pub fn answered(&mut self, id: AskId) -> Option<(Purpose, Bytes)> {
+        for (next, request) in self.order.answered(id) {
+            self.dispatch(next, request);
+        }
+
         self.pending.remove(&id)
     }
 }

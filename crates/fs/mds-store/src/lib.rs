@@ -47,6 +47,7 @@ mod step;
 mod tables;
 pub mod testing;
 mod txn;
+mod write_order;
 
 pub use config::{Config, Limits};
 pub use damage::{Damage, DamageKind};

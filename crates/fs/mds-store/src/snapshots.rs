@@ -5,7 +5,7 @@
 //! names link to it.
 
 use crate::directory::{Key, Link};
-use crate::output::Output;
+use crate::output::{Miss, Output};
 use crate::state::Store;
 use crate::txn::Txn;
 use bytes::Bytes;
@@ -56,6 +56,18 @@ impl Store {
     /// The id of the last creation or removal of a snapshot anywhere.
     pub fn newest_snap(&self) -> SnapId {
         self.tables.newest_snap()
+    }
+
+    /// Caches the version of a cached inode that [`Txn::edit_after`] changes for a snapshot's flush. After a
+    /// failover, the old name that holds it may be only in its directory's object.
+    pub fn load_version_after(&mut self, ino: Ino, follows: SnapId) -> Result<(), Miss> {
+        let Some(node) = self.node(ino).filter(|node| !node.is_stray()) else { return Ok(()) };
+        let next = self.realm_snaps(ino).1.into_iter().find(|snap| *snap > follows);
+        let in_old_name = next.filter(|snap| *snap < node.first && node.old_inode(*snap).is_none());
+        let Some((snap, (dir, name))) = in_old_name.zip(node.parent()) else { return Ok(()) };
+
+        let name = name.to_vec();
+        self.lookup_name(dir, &name, snap).map(drop)
     }
 
     /// All snapshots of the file system.

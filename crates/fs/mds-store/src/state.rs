@@ -228,6 +228,8 @@ pub(crate) struct Jobs {
     pub refused: Vec<Job>,
     /// Unfinished truncations, each with the segment that notes its start.
     pub truncations: BTreeMap<Ino, Seq>,
+    /// The files that are probed when their truncation has ended.
+    pub deferred_probes: BTreeSet<Ino>,
 }
 
 /// `purge.rs`.

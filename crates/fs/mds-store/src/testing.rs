@@ -26,6 +26,8 @@ pub struct StoredObject {
     pub omap: Pairs,
     /// Its last write.
     pub mtime: Utime,
+    /// The last truncation that it has had.
+    pub truncate_seq: u32,
 }
 
 /// Pool, namespace and name.
@@ -63,7 +65,14 @@ impl Rados {
     }
 
     /// Takes a request, to be answered later.
+    ///
+    /// # Panics
+    /// At a second write in flight to one object.
     pub fn submit(&mut self, id: AskId, request: Ask) {
+        let is_write = |other: &Ask| other.object == request.object && other.flags.has(OsdFlags::WRITE);
+        let overlaps = is_write(&request) && self.pending.iter().any(|(_, other)| is_write(other));
+        assert!(!overlaps, "a resend could reorder two writes of {:?}", request.object.name);
+
         self.pending.push_back((id, request));
     }
 
@@ -211,7 +220,11 @@ fn write(slot: &mut Option<StoredObject>, op: &OsdOp) -> Result<(), Errno> {
         }
         OpCode::WRITEFULL => object.data = op.data.to_vec(),
         OpCode::TRUNCATE => object.data.resize(op.extent().offset as usize, 0),
-        OpCode::TRIMTRUNC => object.data.resize(op.extent().truncate_size as usize, 0),
+        OpCode::TRIMTRUNC if op.extent().truncate_seq <= object.truncate_seq => {}
+        OpCode::TRIMTRUNC => {
+            object.truncate_seq = op.extent().truncate_seq;
+            object.data.resize(op.extent().truncate_size as usize, 0);
+        }
         OpCode::SETXATTR => object.xattrs.extend(op.xattr_parts()),
         OpCode::OMAP_SET_HEADER => object.header = op.data.clone(),
         OpCode::OMAP_SET_VALS => object.omap.extend(decoded::<Pairs>(op)?),
