@@ -109,6 +109,7 @@ pub const SCRIPTS: &[Row] = &[
     ("erasure/thrash", "osd", Long, 240, 1.2),
     ("f_stock_mds", "mon fs", Long, 45, 0.6),
     ("fs/cases/cache_limit", "fs", Long, 300, 1.2),
+    ("fs/cases/dead_clients", "fs", Long, 50, 0.1),
     ("fs/cases/fixed_oldest_tid", "fs", Long, 300, 1.2),
     ("fs/cases/journal_bound", "fs", Long, 320, 1.2),
     ("fs/cases/many_caps", "fs", Long, 180, 1.2),

@@ -20,6 +20,8 @@ pub(crate) enum Blocked {
     FileLock(Ino, ClientId),
     /// The cache is above its limit with this client's caps. It lasts until the next tick.
     Recall,
+    /// The client's session is full of replies, behind an older request. It lasts until the next tick.
+    OldestRequest,
     /// The OSD map of this epoch.
     OsdMap(Epoch),
     /// The MDS map of this epoch.

@@ -53,6 +53,8 @@ pub(crate) struct Footprint {
     /// The reply waits until the journal is durable up to here.
     pub needed: Seq,
     pub has_committed: bool,
+    /// See [`Context::write_ancestry`].
+    pub changes_ancestry: bool,
     /// It gets no unsafe reply.
     pub is_synchronous: bool,
     /// The inode that it made, and whether a replay could make it again with that number.
@@ -127,6 +129,25 @@ impl<'a> Context<'a> {
         if !(mask - Caps::LINK).is_empty() {
             self.show(Subject::Flush(ino));
         }
+    }
+
+    /// The request sets a file's size. A cut clones the objects for their snapshots, so data that its author
+    /// has buffered for a snapshot must be in them first.
+    pub fn resize(&mut self, ino: Ino) {
+        self.write(ino, Caps::FILE_SHARED);
+
+        // A removed snapshot counts too: its flush would bring the old size back.
+        let has_had_snapshots = self.state.store.snap_context(ino).seq > SnapId(1);
+        if has_had_snapshots {
+            self.claim(ino, Claim::WRITEBACK, Caps::NONE);
+        }
+    }
+
+    /// The request changes what a whole subtree inherits. Replays of different clients run in any order, so
+    /// it follows all their changes, and their next creates follow it.
+    pub fn write_ancestry(&mut self) {
+        self.show(Subject::Any);
+        self.footprint.changes_ancestry = true;
     }
 
     /// The request's outcome depends on this name, be it present or absent.

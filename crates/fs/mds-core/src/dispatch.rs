@@ -1,6 +1,6 @@
 //! A client's message is handled now, or waits in its connection's inbox for a later state of the rank.
 
-use crate::blocked::{Blocked, Waiter};
+use crate::blocked::Waiter;
 use crate::session::Status;
 use crate::state::State;
 use denc::DencError;
@@ -29,6 +29,12 @@ impl State {
         let client = connection.client();
         let waiting = connection.inbox.len() + self.recovery.replays.len();
         let waiting_bytes = connection.inbox_bytes;
+
+        // Any message counts, since a renewal may have to wait in the inbox.
+        if let Some(session) = self.sessions.get_mut(client) {
+            session.last_seen = self.now;
+        }
+
         let outcome = if self.phase < state::RECONNECT || (self.is_serving() && waiting > 0) {
             Ok(Outcome::Later)
         } else if self.is_serving() {
@@ -68,6 +74,14 @@ impl State {
     /// From `up:reconnect` until the rank is active.
     fn recover(&mut self, id: u64, client: ClientId, message: &mut Message) -> Result<Outcome, DencError> {
         let status = self.sessions.status(client);
+        let brings_state = matches!(
+            message.header.kind,
+            kinds::CLIENT_RECONNECT | kinds::CLIENT_REQUEST | kinds::CLIENT_CAPS
+        );
+        if brings_state && status == Some(Status::Reconnecting) {
+            self.recovery.last_progress = self.now;
+        }
+
         match message.header.kind {
             kinds::CLIENT_RECONNECT => self.reconnect(id, &message.decode()?),
             // A client sends these before its reconnect, on the same connection.
@@ -151,22 +165,20 @@ impl State {
         tid: u64,
         message: &Message,
     ) -> Result<Outcome, DencError> {
+        let mut handled = Ok(());
         match message.header.kind {
             kinds::CLIENT_REQUEST => {
                 self.start_request(self.new_request(client, message, message.decode()?, false))
             }
-            kinds::CLIENT_CAPS => {
-                if let Err(wait) = self.cap_message(client, tid, &message.decode()?) {
-                    self.waiters.add(Blocked::Store(wait), Waiter::Inbox(id));
-                    return Ok(Outcome::Later);
-                }
-            }
-            kinds::CLIENT_CAPRELEASE => self.release_caps(client, &message.decode()?),
+            kinds::CLIENT_CAPS => handled = self.cap_message(client, tid, &message.decode()?),
+            kinds::CLIENT_CAPRELEASE => handled = self.release_caps(client, &message.decode()?),
             kinds::CLIENT_LEASE => self.lease_message(client, &message.decode()?),
             kinds::CLIENT_RECLAIM => self.reclaim(client, &message.decode()?),
             _ => {}
         }
 
-        Ok(Outcome::Handled)
+        let Err(blocked) = handled else { return Ok(Outcome::Handled) };
+        self.waiters.add(blocked, Waiter::Inbox(id));
+        Ok(Outcome::Later)
     }
 }

@@ -3,6 +3,7 @@
 use cephx::caps::MdsCap;
 use messages::Message;
 use rados_core::{Answer, Ask, AskId};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::mdsmap::MdsMap;
 use types::{EntityAddr, OsdMap};
@@ -40,6 +41,8 @@ pub enum RankEvent {
     Client(u64, Message),
     /// A connection ended for good. Its session stays.
     Disconnected(u64),
+    /// Exactly these connections have no socket now. Their clients can still resume them.
+    HungUp(BTreeSet<u64>),
     /// All events that were ready have been given. If anybody waits for the journal, it is written now.
     Flush,
     /// Time passes. Comes several times a second.

@@ -187,6 +187,7 @@ impl State {
                 format!("waiting for a lock of {holder} on {}", self.describe(ino))
             }
             Some(Blocked::Recall) => "waiting for its client to give caps back".into(),
+            Some(Blocked::OldestRequest) => "waiting for an older request of its client".into(),
             Some(Blocked::OsdMap(epoch)) => format!("waiting for OSD map {}", epoch.0),
             Some(Blocked::MdsMap(epoch)) => format!("waiting for MDS map {}", epoch.0),
             Some(Blocked::Rejoin) => "waiting for the inodes of reconnected caps".into(),

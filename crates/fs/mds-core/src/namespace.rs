@@ -11,6 +11,8 @@ pub(crate) struct Namespace {
     pub traces: BTreeMap<(Ino, bool), Bytes>,
     /// Strays that may be ready for their purge. Each is pinned until the next step looks at it.
     pub strays: BTreeSet<Ino>,
+    /// Strays without links that caps keep from their purge.
+    pub held_strays: BTreeSet<Ino>,
     /// Strays that still have links, each with a name that a request has come across.
     pub surviving_names: BTreeMap<Ino, (Ino, Bytes)>,
     /// For directories with a quota and caps: the bytes and inodes that their holders were last told.

@@ -89,7 +89,7 @@ impl Rank {
             return;
         }
 
-        self.state.now = now;
+        self.set_time(now);
         let ends_batch = matches!(event, RankEvent::Flush | RankEvent::Tick);
         match event {
             RankEvent::MdsMap(map) => self.take_mdsmap(map),
@@ -108,6 +108,11 @@ impl Rank {
             RankEvent::Connected(id, peer) => self.state.connected(id, *peer),
             RankEvent::Client(id, message) => self.state.receive(id, message),
             RankEvent::Disconnected(id) => self.state.disconnected(id),
+            RankEvent::HungUp(ids) => {
+                for (id, connection) in &mut self.state.connections {
+                    connection.is_hung_up = ids.contains(id);
+                }
+            }
             RankEvent::Flush => {}
             RankEvent::Tick => self.tick(),
         }
@@ -159,14 +164,24 @@ impl Rank {
         state.apply_required_features();
     }
 
-    fn tick(&mut self) {
-        let now = self.state.now;
+    /// Comes before every event, since a request, too, can find that a client has been silent.
+    fn set_time(&mut self, now: Utime) {
         let state = &mut self.state;
+        state.now = now;
         if now < self.last_tick || now.since(self.last_tick) > STALL_TIME {
             state.sessions.restart_timeouts(now);
             state.caps.restart_timeouts(now);
-            (state.recovery.since, self.last_sweep) = (now, now);
+            state.leases.restart_timeouts(now);
+            state.recovery.since = now;
+            state.recovery.last_progress = now;
+            self.last_tick = now;
+            self.last_sweep = now;
         }
+    }
+
+    fn tick(&mut self) {
+        let now = self.state.now;
+        let state = &mut self.state;
 
         self.last_tick = now;
         if state.store.durable() == state.store.last_seq() {
@@ -178,11 +193,14 @@ impl Rank {
         }
 
         state.waiters.wake(Blocked::Recall);
+        state.waiters.wake(Blocked::OldestRequest);
+        state.retry_fences();
         state.enforce_reconnect_timeout();
         if state.is_serving() && now.since(self.last_sweep) >= SWEEP_INTERVAL {
             self.last_sweep = now;
             state.activity.expire(now);
             state.enforce_timeouts();
+            state.release_abandoned_strays();
             state.close_lingering();
             state.recall();
         }
@@ -360,7 +378,7 @@ impl Rank {
         filters: &[String],
         out: &mut Vec<RankEffect>,
     ) -> Result<Vec<ClientId>, String> {
-        self.state.now = now;
+        self.set_time(now);
         let clients = self.state.filter_sessions(filters)?;
         for client in &clients {
             self.state.evict(*client, "by the operator's command", self.state.settings.blocklist_on_evict);
@@ -377,7 +395,7 @@ impl Rank {
         out: &mut Vec<RankEffect>,
     ) -> Result<u64, (Errno, String)> {
         let request = QuiesceRequest::parse(command, &self.state.mdsmap.fs_name)?;
-        self.state.now = now;
+        self.set_time(now);
         let ticket = self.state.submit_quiesce(request);
         self.handle(now, RankEvent::Flush, out);
         Ok(ticket)

@@ -48,7 +48,9 @@ impl State {
             self.log(Level::INFO, format!("refused the reconnect of {client}: {reason}"));
             // First, or the end of its session would close the connection.
             self.dismiss(id);
-            if self.sessions.status(client) != Some(Status::Evicting) {
+            if self.needs_fence(client) {
+                self.evict(client, &reason, true);
+            } else if self.sessions.status(client) != Some(Status::Evicting) {
                 self.end_session(client, false);
             }
             return;
@@ -79,7 +81,7 @@ impl State {
         if !message.more
             && let Some(session) = self.sessions.get_mut(client)
         {
-            (session.status, session.renewed) = (Status::Open, self.now);
+            session.status = Status::Open;
             self.recovery.awaited.remove(&client);
             self.recovery.outdated.push(client);
             self.welcome(client, self.store.durable());
@@ -89,7 +91,9 @@ impl State {
     /// Evicts the clients that have not come back in time. Those that were long silent before the failover
     /// have only as much time as the others take.
     pub(crate) fn enforce_reconnect_timeout(&mut self) {
-        let is_late = self.now.since(self.recovery.since) > self.settings.reconnect_timeout;
+        let timeout = self.settings.reconnect_timeout;
+        let is_late = self.now.since(self.recovery.since) > timeout
+            && self.now.since(self.recovery.last_progress) > timeout / 2;
         if self.phase == state::RECONNECT
             && (is_late || self.recovery.awaited.iter().all(|c| self.is_absent(*c)))
         {
@@ -117,6 +121,7 @@ impl State {
         // The barrier is not stored. The newest map has every eviction so far.
         self.barrier = self.barrier.max(self.osdmap.epoch);
         self.sessions.restart_timeouts(self.now);
+        self.caps.restart_timeouts(self.now);
 
         // Linux repeats flushes for bits that it has given back. Nobody may get those before they are
         // applied.
@@ -232,8 +237,8 @@ impl State {
         refused.into_iter().for_each(|client| self.withdraw(ino, client));
     }
 
-    /// Takes away a cap whose inode does not exist, or is none of its client's business.
-    fn withdraw(&mut self, ino: Ino, client: ClientId) {
+    /// Takes away a cap whose inode is gone, or is none of its client's business.
+    pub(crate) fn withdraw(&mut self, ino: Ino, client: ClientId) {
         if let Some(cap) = self.caps.get(ino, client) {
             // An export to no other rank makes the client forget it.
             let cap_id = cap.id;

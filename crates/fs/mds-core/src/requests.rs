@@ -159,11 +159,13 @@ impl State {
 
         let op = &request.message.op;
         let adds_to_journal = op.is_write() && !matches!(op, Op::SetFileLock(_) | Op::ReaddirSnapdiff(_));
-        let is_held_back = adds_to_journal && self.store.is_congested();
+        let backpressure = if adds_to_journal { self.backpressure(&request) } else { None };
 
         let mut cx = Context::new(self, request.client, request.tid, request.is_replay);
-        let outcome =
-            if is_held_back { Err(Blocked::Journal.into()) } else { ops::handle(&mut cx, &request.message) };
+        let outcome = match backpressure {
+            Some(blocked) => Err(blocked.into()),
+            None => ops::handle(&mut cx, &request.message),
+        };
         let reply = match outcome {
             Ok(reply) => reply,
             Err(Stop::Errno(errno)) => {
@@ -195,6 +197,25 @@ impl State {
         touched.dedup();
         touched.into_iter().for_each(|ino| self.evaluate(ino, Some(request.client)));
         self.unpin_all(&request.pinned);
+    }
+
+    /// Why a change must wait before its handler runs.
+    fn backpressure(&self, request: &Request) -> Option<Blocked> {
+        if self.store.is_congested() {
+            return Some(Blocked::Journal);
+        }
+
+        // One that has claimed bits goes on: the older request may need them.
+        let is_full = self.remembered(request.client) >= self.settings.max_remembered;
+        (is_full && request.claimed.is_empty() && self.oldest_waits(request))
+            .then_some(Blocked::OldestRequest)
+    }
+
+    /// True when the request that its client names as the oldest is an earlier one that waits here.
+    fn oldest_waits(&self, request: &Request) -> bool {
+        let oldest = request.message.oldest_client_tid;
+        let own = self.requests.index.get(&request.client);
+        oldest < request.tid && own.is_some_and(|own| own.numbers.contains_key(&oldest))
     }
 
     /// Makes a request wait. What it has claimed so far stays claimed and cached, so each run gets further.
@@ -271,6 +292,10 @@ impl State {
             self.undurable.record(Subject::Inode(ino), seq, Some(author));
         }
 
+        if footprint.changes_ancestry {
+            self.undurable.record(Subject::Ancestry, seq, Some(author));
+        }
+
         for (dir, name) in &footprint.names {
             self.undurable.record(Subject::name(*dir, name), seq, Some(author));
             self.undurable.record(Subject::Listing(*dir), seq, Some(author));
@@ -292,6 +317,11 @@ fn finish(cx: &mut Context<'_>, request: &Request, reply: &Reply) {
     cx.state.counters.replies += 1;
     if cx.footprint.has_committed {
         cx.state.record_changes(client, &cx.footprint);
+        if !cx.state.oldest_waits(request)
+            && let Some(session) = cx.state.sessions.get_mut(client)
+        {
+            session.oldest_request.note(request.message.oldest_client_tid, tid, &cx.state.store);
+        }
     }
 
     let mut message = cx.state.bare_reply(&request.message, reply.error);

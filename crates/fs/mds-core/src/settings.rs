@@ -15,7 +15,7 @@ pub struct Settings {
     /// `mds_reconnect_timeout`: how long a new daemon waits for the last clients.
     pub reconnect_timeout: Duration,
     /// `mds_cap_revoke_eviction_timeout`: a client that keeps a revoked cap for so long is evicted. Zero
-    /// means the file system's `session_autoclose`.
+    /// means never: the client may be waiting for a data pool.
     pub revoke_timeout: Duration,
     /// `mds_op_complaint_time`: a request that waits for so long is reported as slow.
     pub complaint_time: Duration,
@@ -24,8 +24,16 @@ pub struct Settings {
     /// `mds_min_caps_per_client`: so many are never recalled.
     pub min_caps_per_client: usize,
     /// `mds_max_completed_requests`: health names a client for which more requests and flushes must be
-    /// remembered. At four times as many it is evicted.
+    /// remembered. It is evicted when it has ignored four times as many replies.
     pub max_completed_requests: usize,
+    /// While so many replies are remembered behind a request that waits, its client's changes wait too. This
+    /// bounds the stored session.
+    pub max_remembered: usize,
+    /// A session that is in nobody's way ends after so long a silence.
+    pub max_silence: Duration,
+    /// How long an evicted client stays on the blocklist. A frozen one writes its buffers back when it wakes,
+    /// so the monitors' default of an hour is too short.
+    pub fence_time: Duration,
     /// `mds_session_blocklist_on_evict`: for clients that the operator evicts.
     pub blocklist_on_evict: bool,
     /// `mds_session_blocklist_on_timeout`: for clients that the rank evicts.
@@ -73,6 +81,10 @@ pub enum Planted {
     QuiesceBeforeFlush,
     /// A file whose primary name lies outside a quiesced root is written through its link inside.
     QuiesceIgnoresLinks,
+    /// A client that renews its session is evicted when its writeback outlasts `session_autoclose`.
+    EvictSlowWriter,
+    /// A dead writer's size is not recovered if the file is being truncated.
+    SkipProbeAfterTruncation,
 }
 
 impl Default for Settings {
@@ -85,6 +97,9 @@ impl Default for Settings {
             max_caps_per_client: 1 << 20,
             min_caps_per_client: 100,
             max_completed_requests: 100_000,
+            max_remembered: 1 << 19,
+            max_silence: Duration::from_secs(24 * 3600),
+            fence_time: Duration::from_secs(30 * 24 * 3600),
             blocklist_on_evict: true,
             blocklist_on_timeout: true,
             idmapped_mounts: false,

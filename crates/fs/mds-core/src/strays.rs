@@ -5,7 +5,7 @@
 
 use crate::realms::RealmChange;
 use crate::state::State;
-use fs_types::Ino;
+use fs_types::{ClientId, Ino};
 use mds_store::{Node, Store};
 
 /// True when an old name in some snapshot leads to this inode. A file with one name and no realm of its own
@@ -21,15 +21,52 @@ fn is_in_snapshot(store: &Store, node: &Node) -> bool {
 impl State {
     pub(crate) fn last_cap_removed(&mut self, ino: Ino) {
         self.namespace.pushed_usage.remove(&ino);
+        self.namespace.held_strays.remove(&ino);
         self.stray_found(ino);
     }
 
     /// Something that kept this inode has ended. If it is a stray without links, the next step looks at it.
     pub(crate) fn stray_found(&mut self, ino: Ino) {
         let unlinked = self.store.node(ino).is_some_and(|node| node.is_stray() && node.inode().nlink == 0);
-        if unlinked && !self.caps.any(ino) && self.namespace.strays.insert(ino) {
+        if unlinked && self.caps.any(ino) {
+            self.namespace.held_strays.insert(ino);
+        } else if unlinked && self.namespace.strays.insert(ino) {
             self.store.pin(ino);
         }
+    }
+
+    /// Frees the removed files that only dead clients hold, whose sessions would keep them for a day.
+    pub(crate) fn release_abandoned_strays(&mut self) {
+        if !self.sessions.clients().any(|client| self.is_silent(client)) {
+            return;
+        }
+
+        let is_abandoned = |ino: &Ino| self.caps.holders(*ino).all(|client| self.has_abandoned(client, *ino));
+        let abandoned: Vec<Ino> = self.namespace.held_strays.iter().copied().filter(is_abandoned).collect();
+        for ino in abandoned {
+            for client in self.caps.holders(ino).collect::<Vec<_>>() {
+                if self.range(ino, client) > 0 {
+                    let reason = format!("it has hung up, and keeps the removed file {ino}");
+                    self.evict(client, &reason, self.settings.blocklist_on_timeout);
+                } else {
+                    self.mark_outdated(client);
+                    self.withdraw(ino, client);
+                }
+            }
+        }
+    }
+
+    /// A silent client may only be frozen, with the file open. Two signs say that it is dead: its socket has
+    /// closed, and `session_autoclose` has passed. One is enough for a reader, which keeps its session.
+    fn has_abandoned(&self, client: ClientId, ino: Ino) -> bool {
+        let connection =
+            self.sessions.get(client).and_then(|session| self.connections.get(&session.connection?));
+        let is_hung_up = connection.is_none_or(|connection| connection.is_hung_up);
+        let is_absent = self.is_absent(client);
+
+        let is_dead =
+            if self.range(ino, client) > 0 { is_hung_up && is_absent } else { is_hung_up || is_absent };
+        is_dead && self.is_silent(client)
     }
 
     /// Purges and reintegrates. It must not run before all clients have reconnected and replayed.

@@ -20,6 +20,8 @@ pub(crate) enum Subject {
     Listing(Ino),
     /// The names of a directory with this hash.
     Name(Ino, u32),
+    /// Any directory's layout or parent, and so the layouts of new files.
+    Ancestry,
     /// Anything.
     Any,
 }

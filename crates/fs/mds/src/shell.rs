@@ -24,7 +24,7 @@ use runtime::idle::IdleMemory;
 use runtime::program::answer_tell;
 use runtime::{Config, Process, System, listen};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -196,9 +196,15 @@ impl Shell {
         let second = System::mono().as_secs();
         if self.idle_ticked.replace(second) != second {
             self.idle.borrow_mut().tick();
+            self.event(Event::ClientsHungUp(self.hung_up_clients()));
         }
 
         self.link.is_ready()
+    }
+
+    fn hung_up_clients(&self) -> BTreeSet<u64> {
+        let clients = self.clients.borrow();
+        clients.values().filter(|connection| !connection.is_connected()).map(Connection::id).collect()
     }
 
     /// Runs one of [`COMMANDS`].

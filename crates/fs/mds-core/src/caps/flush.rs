@@ -4,26 +4,29 @@ use super::ranges::set_range;
 use crate::blocked::Blocked;
 use crate::state::State;
 use crate::undurable::Subject;
+use bytes::Bytes;
 use fs_types::client::{
     CapMessageFlags, CapOp, LeaseAction, MClientCapRelease, MClientCaps, MClientLease, Release,
 };
 use fs_types::{Caps, ClientId, ClientRange, Ino, Inode};
-use mds_store::{Miss, Wait};
+use mds_store::Miss;
 use tracing::Level;
-use types::SnapId;
+use types::{Epoch, SnapId};
 
 /// Clients do not know the limit of `mds_max_xattr_pairs_size`, and a flush cannot be refused with an error.
 /// So only xattrs beyond this multiple of it are dropped.
 const XATTR_TOLERANCE: u64 = 16;
 
 impl State {
-    /// Handles a cap message, or names the load for which it must wait.
+    /// Handles a cap message, or says what it must wait for.
     pub(crate) fn cap_message(
         &mut self,
         client: ClientId,
         tid: u64,
         message: &MClientCaps,
-    ) -> Result<(), Wait> {
+    ) -> Result<(), Blocked> {
+        self.raise_barrier(message.osd_epoch_barrier)?;
+
         let ino = message.ino;
         let is_snapshot = message.op == CapOp::FlushSnap;
         let is_report = matches!(message.op, CapOp::Update | CapOp::Flush);
@@ -45,11 +48,17 @@ impl State {
             && self.recovery.unloaded.contains_key(&ino)
             && let Err(Miss::Wait(wait)) = self.store.load_inode(ino)
         {
-            return Err(wait);
+            return Err(Blocked::Store(wait));
         }
 
         self.adopt(ino);
-        self.barrier = self.barrier.max(message.osd_epoch_barrier);
+        if is_snapshot
+            && has_cap
+            && let Err(Miss::Wait(wait)) = self.store.load_version_after(ino, message.snap_follows)
+        {
+            return Err(Blocked::Store(wait));
+        }
+
         if message.oldest_flush_tid > 0 {
             self.store.trim_flushes(client, message.oldest_flush_tid);
         }
@@ -58,7 +67,10 @@ impl State {
             self.report(client, ino, message.seq, message.issue_seq, message.caps, message.wanted);
         }
 
-        if has_cap {
+        if is_report {
+            self.note_overtaking(client, message);
+        }
+        if has_cap && (is_report || !self.is_overtaken(client, message)) {
             self.apply(client, tid, message);
         }
 
@@ -67,6 +79,36 @@ impl State {
         }
         self.caps_changed(ino);
         Ok(())
+    }
+
+    /// The client has canceled writes to a full pool in this epoch. Whoever touches its files next needs that
+    /// map, also the rank.
+    fn raise_barrier(&mut self, epoch: Epoch) -> Result<(), Blocked> {
+        if epoch > self.osdmap.epoch {
+            return Err(Blocked::OsdMap(epoch));
+        }
+
+        self.barrier = self.barrier.max(epoch);
+        Ok(())
+    }
+
+    /// A snapshot's flush waits for the writeback, so flushes of newer attributes can overtake it.
+    fn note_overtaking(&mut self, client: ClientId, report: &MClientCaps) {
+        let cap = (report.ino, client);
+        if !report.flags.contains(CapMessageFlags::PENDING_CAPSNAP) {
+            self.overtaking.remove(&cap);
+        } else if !report.dirty.is_empty() && report.snap_follows <= self.store.newest_snap() {
+            self.overtaking.entry(cap).or_default().insert(report.snap_follows);
+        }
+    }
+
+    /// True when the flush's own snapshot is gone, and the next one already has newer attributes.
+    fn is_overtaken(&self, client: ClientId, flush: &MClientCaps) -> bool {
+        let mut overtaking = self.overtaking.get(&(flush.ino, client)).into_iter().flatten();
+        let Some(newer) = overtaking.find(|follows| **follows > flush.snap_follows) else { return false };
+
+        let snaps = self.store.snap_context(flush.ino).snaps;
+        !snaps.iter().any(|snap| *snap > flush.snap_follows && snap <= newer)
     }
 
     fn report(&mut self, client: ClientId, ino: Ino, seq: u32, issue_seq: u32, caps: Caps, mut wanted: Caps) {
@@ -94,9 +136,12 @@ impl State {
         {
             self.log(
                 Level::WARN,
-                format!("dropped a flush of {client} for {}: {reason}", self.describe(ino)),
+                format!("dropped attributes from a flush of {client} for {}: {reason}", self.describe(ino)),
             );
-            dirty = Caps::NONE;
+
+            // The client was allowed to write within its range, so that size still counts.
+            let is_in_range = (1..=self.range(ino, client)).contains(&message.size);
+            dirty &= Caps::FILE_WR.when(is_in_range);
         }
 
         if dirty.is_empty() && range.is_none() {
@@ -129,6 +174,12 @@ impl State {
         }
 
         let seq = txn.commit();
+        if !dirty.is_empty()
+            && let Some(session) = self.sessions.get_mut(client)
+        {
+            session.oldest_flush.note(message.oldest_flush_tid, tid, &self.store);
+        }
+
         let has_grown = matches!(range, Some(Some(_)));
         self.undurable.record(Subject::Inode(ino), seq, (!has_grown).then_some(client));
     }
@@ -175,7 +226,7 @@ impl State {
             caps: message.caps,
             dirty: message.dirty,
             snap_follows: message.snap_follows,
-            osd_epoch_barrier: self.osd_barrier(),
+            osd_epoch_barrier: self.barrier,
             ..MClientCaps::default()
         };
 
@@ -186,8 +237,13 @@ impl State {
         }
     }
 
-    pub(crate) fn release_caps(&mut self, client: ClientId, message: &MClientCapRelease) {
-        self.barrier = self.barrier.max(message.osd_epoch_barrier);
+    pub(crate) fn release_caps(
+        &mut self,
+        client: ClientId,
+        message: &MClientCapRelease,
+    ) -> Result<(), Blocked> {
+        self.raise_barrier(message.osd_epoch_barrier)?;
+
         for release in &message.caps {
             if self.caps.get(release.ino, client).is_none_or(|cap| cap.id != release.cap_id) {
                 continue;
@@ -198,6 +254,8 @@ impl State {
                 self.caps_changed(release.ino);
             }
         }
+
+        Ok(())
     }
 
     /// What a request gives up. The caller evaluates the inode after the request's first run, so that the
@@ -237,6 +295,15 @@ fn merge(inode: &mut Inode, message: &MClientCaps, dirty: Caps) {
         }
     }
 
+    // Only stock's MDS makes files with inline data. All others have the highest version.
+    if dirty.contains(Caps::FILE_WR)
+        && inode.mode.is_file()
+        && message.inline_version > inode.rare.inline_version
+    {
+        inode.rare.inline_version = message.inline_version;
+        inode.rare.inline_data = Bytes::copy_from_slice(&message.inline_data);
+    }
+
     if dirty.contains(Caps::FILE_EXCL) {
         (inode.mtime, inode.atime) = (message.mtime, message.atime);
         inode.time_warp_seq = inode.time_warp_seq.max(message.time_warp_seq);
@@ -247,6 +314,25 @@ fn merge(inode: &mut Inode, message: &MClientCaps, dirty: Caps) {
         inode.mode = inode.mode.with_permissions(message.mode.permissions());
         if !message.btime.is_zero() {
             inode.btime = message.btime;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flush_changes_inline_data_until_it_has_moved_to_an_object() {
+        let mut inode = Inode { mode: fs_types::Mode(0o100644), ..Inode::default() };
+        inode.rare.inline_version = 2;
+
+        let flushes =
+            [(3, "new", "new"), (2, "old", "new"), (fs_types::INLINE_NONE, "", ""), (4, "late", "")];
+        for (inline_version, data, stored) in flushes {
+            let flush = MClientCaps { inline_version, inline_data: data.into(), ..MClientCaps::default() };
+            merge(&mut inode, &flush, Caps::FILE_WR);
+            assert_eq!(inode.rare.inline_data, stored);
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::state::State;
 use crate::undurable::Subject;
 use fs_types::client::{CapOp, LeaseAction, LeaseMask, MClientCaps, MClientLease};
 use fs_types::{Caps, ClientId, Ino, Mode};
+use types::SnapId;
 use types::mdsmap::state;
-use types::{Epoch, SnapId};
 
 /// The union of many sets of bits, from which any one of them can be left out again.
 #[derive(Clone, Copy, Default)]
@@ -183,7 +183,7 @@ impl State {
         let cap = self.caps.issue((ino, client), caps, self.range(ino, client), false, self.now);
         (message.cap_id, message.seq, message.issue_seq) = (cap.id, cap.seq, cap.issue_seq);
         (message.caps, message.wanted, message.max_size) = (caps, cap.wanted, cap.max_size);
-        (message.realm, message.osd_epoch_barrier) = (self.store.realm_of(ino), self.osd_barrier());
+        (message.realm, message.osd_epoch_barrier) = (self.store.realm_of(ino), self.barrier);
         self.send_after(needed.unwrap_or_default(), client, &message, 0);
     }
 
@@ -232,6 +232,7 @@ impl State {
     /// Removes a cap. `is_flushed`: its client has reported the size of all that it wrote.
     pub(crate) fn remove_cap(&mut self, ino: Ino, client: ClientId, is_flushed: bool) {
         let cap = self.caps.remove(ino, client).unwrap_or_default();
+        self.overtaking.remove(&(ino, client));
         self.store.focus(ino, cap.slot);
         if !self.caps.any(ino) && self.recovery.unloaded.remove(&ino).is_none() {
             self.store.unpin(ino);
@@ -281,15 +282,10 @@ impl State {
         any
     }
 
-    /// The barrier for cap messages. A client can raise it, but never beyond a map that exists.
-    pub(crate) fn osd_barrier(&self) -> Epoch {
-        self.barrier.min(self.osdmap.epoch)
-    }
-
     /// Replies have no field for the barrier. But clients take it from any cap message, also one about no
     /// inode.
     fn announce_barrier(&mut self, client: ClientId) {
-        let osd_epoch_barrier = self.osd_barrier();
+        let osd_epoch_barrier = self.barrier;
         if let Some(session) =
             self.sessions.get_mut(client).filter(|session| session.barrier < osd_epoch_barrier)
         {

@@ -93,6 +93,11 @@ impl Leases {
         lease.is_revoked
     }
 
+    /// Gives all leases their full time again.
+    pub fn restart_timeouts(&mut self, now: Utime) {
+        self.expiries.iter_mut().for_each(|expiry| expiry.at = now + LEASE_TIME);
+    }
+
     /// Ends the leases whose time is over. Returns the directories in which somebody waited for that.
     pub fn expire(&mut self, now: Utime) -> Vec<Ino> {
         let over = self.expiries.iter().take_while(|expiry| expiry.at <= now).count();

@@ -60,6 +60,9 @@ impl Claim {
     /// A snapshot is read: whatever clients changed before it must be flushed.
     pub const SNAPSHOT: Claim = Claim { own: Caps::ANY_WR, others: Caps::ANY_WR };
 
+    /// All buffered data must be on the OSDs.
+    pub const WRITEBACK: Claim = Claim { own: Caps::FILE_BUFFER, others: Caps::FILE_BUFFER };
+
     /// The fields that the shared bits of `mask` cover must be current. A client merges its own changes into
     /// the reply. A writer keeps `Fb`, since it reports its size without a writeback.
     pub fn read(mask: Caps) -> Claim {

@@ -76,8 +76,11 @@ impl State {
         if dead.is_empty() || !self.is_serving() || self.probes.contains_key(&ino) {
             return;
         }
-        if node.is_truncating() || planted!(self, SkipSizeRecovery) {
-            // Nobody has written since the truncation began, and a probe could find the objects uncut.
+
+        // Also during a truncation: the last daemon may have granted caps before its end was durable.
+        if planted!(self, SkipSizeRecovery)
+            || (node.is_truncating() && planted!(self, SkipProbeAfterTruncation))
+        {
             return self.set_ranges(ino, &dead.into_iter().map(|client| (client, None)).collect::<Vec<_>>());
         }
 

@@ -52,9 +52,11 @@ struct Superseded {
     issue_seq: u32,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Revocation {
     since: Utime,
+    /// When its client last could not answer, through no fault of its own.
+    last_excused: Utime,
     /// Those grants that the client may not have reported on yet.
     grants: Vec<Superseded>,
 }
@@ -150,6 +152,14 @@ impl CapTable {
         all.filter_map(|(&(ino, client), r)| Some((ino, client, self.get(ino, client)?.revoking(), r.since)))
     }
 
+    pub fn excuse(&mut self, ino: Ino, client: ClientId, now: Utime) {
+        self.revocations.entry((ino, client)).and_modify(|revocation| revocation.last_excused = now);
+    }
+
+    pub fn last_excused(&self, ino: Ino, client: ClientId) -> Utime {
+        self.revocations.get(&(ino, client)).map_or(Utime::ZERO, |revocation| revocation.last_excused)
+    }
+
     /// Gives all revocations their full time again.
     pub fn restart_timeouts(&mut self, now: Utime) {
         self.revocations.values_mut().for_each(|revocation| revocation.since = now);
@@ -222,7 +232,7 @@ impl CapTable {
         let cap = find_mut(&mut self.caps, key).expect("only an existing cap is issued");
         if !caps.contains(cap.granted) {
             let revocation =
-                self.revocations.entry(key).or_insert(Revocation { since: now, grants: Vec::new() });
+                self.revocations.entry(key).or_insert(Revocation { since: now, ..Default::default() });
             revocation.grants.push(Superseded { caps: cap.granted, seq: cap.seq, issue_seq: cap.issue_seq });
         }
 
@@ -283,7 +293,7 @@ impl CapTable {
     pub fn hold_for_flush(&mut self, ino: Ino, client: ClientId, dirty: Caps, now: Utime) {
         if let Some(cap) = find_mut(&mut self.caps, (ino, client)).filter(|cap| !cap.held.contains(dirty)) {
             cap.held |= dirty;
-            self.revocations.entry((ino, client)).or_insert(Revocation { since: now, grants: Vec::new() });
+            self.revocations.entry((ino, client)).or_insert(Revocation { since: now, ..Default::default() });
         }
     }
 

@@ -49,6 +49,7 @@ impl Daemon {
             Event::ClientOpened(id, peer) => self.client_event(RankEvent::Connected(id, peer)),
             Event::Client(id, msg) => self.client_event(RankEvent::Client(id, msg)),
             Event::ClientClosed(id) => self.client_event(RankEvent::Disconnected(id)),
+            Event::ClientsHungUp(ids) => self.tell_rank(RankEvent::HungUp(ids)),
             Event::Command(id, request) => self.command(id, *request, out),
             Event::Flush => {
                 self.advance_commands(out);

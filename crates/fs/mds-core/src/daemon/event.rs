@@ -3,7 +3,7 @@
 use crate::event::ClientPeer;
 use messages::Message;
 use rados_core::SessionId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{AddrVec, OsdId};
 
 /// Who a daemon is. A respawned daemon has the same name, and a new nonce in its addresses.
@@ -40,6 +40,8 @@ pub enum Event {
     Client(u64, Message),
     /// A client's connection ended for good.
     ClientClosed(u64),
+    /// Exactly these connections have no socket now. Comes about once a second.
+    ClientsHungUp(BTreeSet<u64>),
     /// One of [`super::COMMANDS`]; [`Effect::CommandReply`] follows. The caller's rights are checked.
     Command(u64, Box<command::CommandRequest>),
     /// All events that were ready have been given: what they journaled leaves as one write. Must follow every

@@ -258,8 +258,12 @@ impl Daemon {
 
     /// The RADOS client repeats the command until it is answered, and fetches every new OSD map.
     pub(super) fn blocklist(&mut self, addr: EntityAddr, out: &mut Vec<Effect>) {
-        let json =
-            serde_json::json!({"prefix": "osd blocklist", "blocklistop": "add", "addr": addr.to_string()});
+        let json = serde_json::json!({
+            "prefix": "osd blocklist",
+            "blocklistop": "add",
+            "addr": addr.to_string(),
+            "expire": self.options.rank.fence_time.as_secs_f64(),
+        });
         let command = MMonCommand::new(self.rados.map().fsid, json.to_string(), Bytes::new());
         self.last_mon_request += 1;
 

@@ -57,7 +57,7 @@ pub(super) fn open_existing(
     refuse_if(write && snap != SnapId::HEAD, Errno::EROFS)?;
     if truncates {
         check_resizable(mode)?;
-        cx.write(ino, Caps::FILE_SHARED);
+        cx.resize(ino);
     }
     refresh(cx, ino, snap, args.mask & (Caps::AUTH_SHARED | Caps::XATTR_SHARED))?;
 
@@ -136,11 +136,12 @@ pub(super) fn setattr(cx: &mut Context, request: &MClientRequest, args: &Setattr
     refuse_if(mask.intersects(FSCRYPT), Errno::EOPNOTSUPP)?;
     if mask.contains(Mask::SIZE) {
         check_resizable(cx.node(ino)?.inode().mode)?;
+        cx.resize(ino);
     }
     let kills = Mask::KILL_SGUID | Mask::KILL_SUID | Mask::KILL_SGID;
     let auth =
         Caps::AUTH_SHARED.when(mask.intersects(Mask::MODE | Mask::UID | Mask::GID | Mask::BTIME | kills));
-    cx.write(ino, auth | Caps::FILE_SHARED.when(mask.intersects(Mask::MTIME | Mask::ATIME | Mask::SIZE)));
+    cx.write(ino, auth | Caps::FILE_SHARED.when(mask.intersects(Mask::MTIME | Mask::ATIME)));
     cx.acquire()?;
 
     // Only now are owner and size those of the last flush.

@@ -8,6 +8,7 @@ use crate::access::Access;
 use crate::blocked::{Blocked, Stop};
 use crate::context::{Context, Reply};
 use crate::state::State;
+use crate::undurable::Subject;
 use bytes::Bytes;
 use fs_types::client::MClientRequest;
 use fs_types::{Caps, Ino, Inode, Layout};
@@ -34,10 +35,9 @@ fn nearest(state: &State, ino: Ino) -> (Ino, Arc<Layout>) {
 }
 
 pub(super) fn for_new_file(cx: &mut Context, dir: Ino) -> Arc<Layout> {
-    let (owner, layout) = nearest(cx.state, dir);
     // The client writes data by this layout at once, so a replay of its create must find the same.
-    cx.read(owner, Caps::NONE);
-    layout
+    cx.show(Subject::Ancestry);
+    nearest(cx.state, dir).1
 }
 
 /// `base` with those of `fields` that are positive.
@@ -96,6 +96,13 @@ pub(super) fn change(
 }
 
 fn store(cx: &mut Context, request: &MClientRequest, ino: Ino, layout: Layout) -> Reply {
+    if cx.state.store.node(ino).is_some_and(|node| node.inode().mode.is_dir()) {
+        cx.write_ancestry();
+    } else {
+        // The reply's caps let the client sync data, which only this layout finds.
+        cx.footprint.is_synchronous = true;
+    }
+
     let stamp = cx.stamp(request);
     cx.commit(request, |txn| touch(txn.inode_mut(ino), stamp).layout = Arc::new(layout));
     Reply { target: Some(ino), ..Reply::default() }

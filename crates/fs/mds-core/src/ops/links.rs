@@ -51,6 +51,22 @@ pub(super) fn link(cx: &mut Context, request: &MClientRequest) -> Result<Reply, 
     Ok(at.reply(Some(ino)))
 }
 
+/// A file's versions in snapshots stay behind under the name that it leaves, where a next daemon would not
+/// find them. So its writers first flush what belongs into those.
+fn flush_snapshots(cx: &mut Context, entry: &Entry) -> Result<(), Stop> {
+    let node = cx.node(entry.ino)?;
+    if entry.remote || node.inode().client_ranges.is_empty() {
+        return Ok(());
+    }
+
+    let snaps = cx.state.store.snap_context(entry.ino).snaps;
+    if snaps.first().is_some_and(|newest| *newest >= node.oldest_snap()) {
+        cx.read_snapshot(entry.ino);
+    }
+
+    Ok(())
+}
+
 /// The removal of a name, by unlink, rmdir or a rename onto it.
 struct Removal<'a> {
     at: &'a Name,
@@ -74,6 +90,7 @@ impl<'a> Removal<'a> {
 
         cx.write(ino, Caps::LINK_SHARED);
         cx.write_name(at.dir, &at.name);
+        flush_snapshots(cx, entry)?;
         Ok(Removal { at, ino, change: RealmChange::for_unlink(&cx.state.store, at.dir, entry) })
     }
 
@@ -148,6 +165,10 @@ pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply
     cx.write(ino, Caps::LINK_SHARED);
     cx.write_name(from.dir, &from.name);
     cx.write_name(to.dir, &to.name);
+    flush_snapshots(cx, entry)?;
+    if is_dir && from.dir != to.dir {
+        cx.write_ancestry();
+    }
     cx.acquire()?;
     let store = &cx.state.store;
     let changes_realm = !entry.remote && store.realm_of(from.dir) != store.realm_of(to.dir);

@@ -10,8 +10,8 @@ use std::time::Duration;
 use tracing::Level;
 use types::{PoolId, pool};
 
-/// A session that is in nobody's way ends after so long a silence.
-const SILENCE_MAX: Duration = Duration::from_secs(24 * 3600);
+/// An eviction asks for its blocklist entry again after so long. The rank may have missed the maps with it.
+const FENCE_RETRY: Duration = Duration::from_secs(60);
 /// The entry in the metadata of a session that has missed a revocation.
 const OUTDATED: &str = "missed_revocation";
 
@@ -26,6 +26,7 @@ impl State {
             return;
         };
         session.status = Status::Evicting;
+        session.fence_requested = self.now;
 
         let addr = session.addr;
         let connection = session.connection.take();
@@ -42,6 +43,27 @@ impl State {
 
         self.barrier = self.barrier.max(self.osdmap.epoch);
         self.end_session(client, false);
+    }
+
+    pub(crate) fn retry_fences(&mut self) {
+        for client in self.sessions.select(|_, session| session.status == Status::Evicting) {
+            if let Some(session) = self.sessions.get_mut(client)
+                && (self.now < session.fence_requested
+                    || self.now.since(session.fence_requested) > FENCE_RETRY)
+            {
+                session.fence_requested = self.now;
+                self.effects.push(RankEffect::Blocklist(session.addr));
+            }
+        }
+    }
+
+    /// True when a client's session must not end without the blocklist, since its writes may be on their way.
+    /// Before its reconnect, its caps are unknown.
+    pub(crate) fn needs_fence(&self, client: ClientId) -> bool {
+        let mut caps = self.caps.of(client).filter_map(|ino| self.caps.get(ino, client));
+        let may_write = self.sessions.status(client) == Some(Status::Reconnecting)
+            || caps.any(|cap| cap.held.intersects(Caps::FILE_WR | Caps::FILE_BUFFER));
+        may_write && self.settings.blocklist_on_timeout
     }
 
     /// Ends the sessions of all clients on the blocklist, whoever put them there.
@@ -63,10 +85,10 @@ impl State {
     }
 
     fn silence(&self, client: ClientId) -> Duration {
-        self.sessions.get(client).map_or(Duration::ZERO, |session| self.now.since(session.renewed))
+        self.sessions.get(client).map_or(Duration::ZERO, |session| self.now.since(session.last_seen))
     }
 
-    /// True when the client has not renewed its session in time. It does not trust its own caps then.
+    /// True when the client has sent nothing for its session's timeout. It does not trust its own caps then.
     pub(crate) fn is_silent(&self, client: ClientId) -> bool {
         let own = self.sessions.get(client).map_or(Duration::ZERO, |session| session.timeout);
         self.silence(client) > own.max(Duration::from_secs(self.mdsmap.session_timeout.into()))
@@ -79,8 +101,19 @@ impl State {
             .map_or(0, |record| record.completed_requests.len() + record.completed_flushes.len())
     }
 
-    /// Makes sure that every wait for a client ends. Called once a second.
+    /// Those of them that it could have confirmed: the rank had answered the oldest before they came.
+    fn ignored_replies(&self, client: ClientId) -> usize {
+        let ignored = self
+            .sessions
+            .get(client)
+            .map_or(0, |session| session.oldest_request.ignored + session.oldest_flush.ignored);
+        ignored.min(self.remembered(client))
+    }
+
+    /// Evicts the clients that are in the way, and to blame for it. Called once a second.
     pub(crate) fn enforce_timeouts(&mut self) {
+        self.sessions.excuse_opening(self.store.durable(), self.now);
+
         let autoclose = Duration::from_secs(self.mdsmap.session_autoclose.into());
         let mut offenders = self.expire_revocations(autoclose);
         for blocked in self.waiters.causes() {
@@ -91,14 +124,15 @@ impl State {
             }
         }
 
-        let limit = if self.is_under_pressure() { autoclose } else { autoclose.max(SILENCE_MAX) };
+        let limit =
+            if self.is_under_pressure() { autoclose } else { autoclose.max(self.settings.max_silence) };
         for client in self.sessions.clients().collect::<Vec<_>>() {
             let silence = self.silence(client);
-            let remembered = self.remembered(client);
+            let ignored = self.ignored_replies(client);
             if silence > limit && self.is_silent(client) {
                 offenders.insert(client, format!("it has been silent for {} seconds", silence.as_secs()));
-            } else if remembered / 4 > self.settings.max_completed_requests {
-                offenders.insert(client, format!("it has not confirmed {remembered} replies"));
+            } else if ignored / 4 > self.settings.max_completed_requests {
+                offenders.insert(client, format!("it has not confirmed {ignored} replies"));
             } else if silence > autoclose && self.is_silent(client) {
                 self.mark_absent(client, true);
             }
@@ -112,8 +146,11 @@ impl State {
     /// Counts the revocations of silent clients as confirmed where that is safe. Returns the clients that
     /// must be evicted instead.
     fn expire_revocations(&mut self, autoclose: Duration) -> BTreeMap<ClientId, String> {
-        let timeout =
-            Some(self.settings.revoke_timeout).filter(|timeout| !timeout.is_zero()).unwrap_or(autoclose);
+        let timeout = match self.settings.revoke_timeout {
+            Duration::ZERO if planted!(self, EvictSlowWriter) => autoclose,
+            Duration::ZERO => Duration::MAX,
+            timeout => timeout,
+        };
         let mut offenders = BTreeMap::new();
         for (ino, client, revoking, since) in self.caps.revocations().collect::<Vec<_>>() {
             let why = if self.expire_if_silent(ino, client) {
@@ -123,7 +160,10 @@ impl State {
                 continue;
             } else if self.is_silent(client) {
                 "it is silent, and holds"
-            } else if self.now.since(since) > timeout && !self.has_excuse(client) {
+            } else if self.has_excuse(client) {
+                self.caps.excuse(ino, client, self.now);
+                continue;
+            } else if self.now.since(self.caps.last_excused(ino, client).max(since)) > timeout {
                 "it does not give back"
             } else {
                 continue;
@@ -136,7 +176,7 @@ impl State {
 
     /// Notes in a client's stored session that it may hold bits which count as given back. A next daemon
     /// would not know of those revocations.
-    fn mark_outdated(&mut self, client: ClientId) {
+    pub(crate) fn mark_outdated(&mut self, client: ClientId) {
         if let Some(mut record) =
             self.store.session(client).filter(|_| !self.may_be_outdated(client)).cloned()
         {
@@ -179,11 +219,13 @@ impl State {
         true
     }
 
-    /// True when a revocation may not have left yet, or the client cannot write back its data.
+    /// True when a revocation or its answer may be waiting in the rank, or the client cannot write back.
     fn has_excuse(&self, client: ClientId) -> bool {
         let is_full =
             |id: &i64| self.osdmap.pool(PoolId(*id)).is_some_and(|pool| pool.has_flag(pool::flag::FULL));
         let connection = self.sessions.get(client).and_then(|session| session.connection);
-        connection.is_some_and(|id| self.backlog.contains(&id)) || self.mdsmap.data_pools.iter().any(is_full)
+        let connection = connection.and_then(|id| self.connections.get(&id));
+        connection.is_some_and(|queues| !queues.outbox.is_empty() || !queues.inbox.is_empty())
+            || self.mdsmap.data_pools.iter().any(is_full)
     }
 }

@@ -1,6 +1,6 @@
 //! A session from its open to its close, and its connections.
 
-use super::table::{Connection, Outgoing, Session, Status};
+use super::table::{Connection, OldestTid, Outgoing, Session, Status};
 use crate::blocked::Blocked;
 use crate::event::ClientPeer;
 use crate::state::State;
@@ -41,7 +41,11 @@ impl Session {
             features: record.metadata.features.clone(),
             timeout: Duration::from_secs(seconds.unwrap_or(0)),
             opened: now,
-            renewed: now,
+            open_event: Seq::NONE,
+            last_seen: now,
+            fence_requested: now,
+            oldest_request: OldestTid::default(),
+            oldest_flush: OldestTid::default(),
             barrier: Epoch(0),
             recalled: None,
             successors: Vec::new(),
@@ -155,6 +159,10 @@ impl State {
         match self.sessions.get(client) {
             Some(session) if session.connection == Some(id) => return,
             Some(session) if session.status == Status::Evicting => return self.dismiss(id),
+            Some(_) if self.needs_fence(client) => {
+                self.dismiss(id);
+                return self.evict(client, "it has given up a session with write caps", true);
+            }
             // The client has given up its old session, and with it all caps.
             Some(_) => self.end_session(client, false),
             None => {}
@@ -185,9 +193,10 @@ impl State {
             ..SessionRecord::default()
         };
 
-        self.sessions.insert(client, Session::new(&record, Status::Open, self.now));
-        self.bind(id);
+        let session = Session::new(&record, Status::Open, self.now);
         let seq = self.store.open_session(record);
+        self.sessions.insert(client, Session { open_event: seq, ..session });
+        self.bind(id);
         self.welcome(client, seq);
     }
 
@@ -217,10 +226,6 @@ impl State {
     /// The answer takes its place behind all revocations, so a client that was silent learns of them before
     /// it trusts its caps again.
     pub(crate) fn renew_session(&mut self, client: ClientId, message: &MClientSession) {
-        if let Some(session) = self.sessions.get_mut(client) {
-            session.renewed = self.now;
-        }
-
         if message.oldest_client_tid > 0 {
             self.store.trim_requests(client, message.oldest_client_tid);
         }

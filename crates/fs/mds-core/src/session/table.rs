@@ -5,7 +5,7 @@ use cephx::caps::MdsCap;
 use denc::Features;
 use fs_types::ClientId;
 use fs_types::client::MClientReclaimReply;
-use mds_store::Seq;
+use mds_store::{Seq, Store};
 use messages::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -32,6 +32,8 @@ pub(crate) struct Connection {
     pub outbox: VecDeque<(Seq, Outgoing)>,
     /// Its close is on the way; what it sends is ignored.
     pub is_closing: bool,
+    /// No socket carries it. A live client would open another at once.
+    pub is_hung_up: bool,
     /// The seconds that it stays open after its last message.
     pub linger: u8,
 }
@@ -44,6 +46,7 @@ impl Connection {
             inbox_bytes: 0,
             outbox: VecDeque::new(),
             is_closing: false,
+            is_hung_up: false,
             linger: 0,
         }
     }
@@ -62,6 +65,27 @@ pub(crate) enum Status {
     Evicting,
 }
 
+/// The oldest request or flush whose answer a client has not confirmed.
+#[derive(Debug, Default)]
+pub(crate) struct OldestTid {
+    tid: u64,
+    /// Its answer has left when this event is durable.
+    answered_at: Seq,
+    /// The changes that have named it as the oldest since then.
+    pub ignored: usize,
+}
+
+impl OldestTid {
+    /// The change `tid`, which names `oldest`, was just journaled.
+    pub fn note(&mut self, oldest: u64, tid: u64, store: &Store) {
+        if oldest > self.tid || tid == self.tid {
+            *self = OldestTid { tid: oldest.max(self.tid), answered_at: store.last_seq(), ignored: 0 };
+        } else if self.answered_at <= store.durable() {
+            self.ignored += 1;
+        }
+    }
+}
+
 /// One mount of the file system.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -78,8 +102,14 @@ pub(crate) struct Session {
     /// The timeout that the client asked for; it counts if it is longer than the file system's.
     pub timeout: Duration,
     pub opened: Utime,
-    /// The client trusts its caps for at most the file system's `session_timeout` from then on.
-    pub renewed: Utime,
+    /// The answer to its open waits for this event.
+    pub open_event: Seq,
+    /// When its last message came. The client trusts its caps for at most `session_timeout` from then on.
+    pub last_seen: Utime,
+    /// While it is evicted: when the monitors were last asked to blocklist it.
+    pub fence_requested: Utime,
+    pub oldest_request: OldestTid,
+    pub oldest_flush: OldestTid,
     /// The last barrier that it was sent.
     pub barrier: Epoch,
     /// Since when it has been asked to drop caps without effect, and how many it had then.
@@ -142,8 +172,15 @@ impl Sessions {
         self.iter().filter(|(client, session)| fits(*client, session)).map(|(client, _)| client).collect()
     }
 
+    /// A client renews nothing until its open is answered.
+    pub fn excuse_opening(&mut self, durable: Seq, now: Utime) {
+        for session in self.0.values_mut().filter(|session| session.open_event > durable) {
+            session.last_seen = now;
+        }
+    }
+
     /// Gives all sessions their full timeout again.
     pub fn restart_timeouts(&mut self, now: Utime) {
-        self.0.values_mut().for_each(|session| session.renewed = now);
+        self.0.values_mut().for_each(|session| session.last_seen = now);
     }
 }

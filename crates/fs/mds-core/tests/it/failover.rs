@@ -6,7 +6,7 @@ use fs_types::{Caps, Ino, Mode};
 use mds_core::{RankEffect, RankEvent};
 use types::mdsmap::state;
 
-fn replay(request: &MClientRequest, ino: Ino) -> MClientRequest {
+pub fn replay(request: &MClientRequest, ino: Ino) -> MClientRequest {
     MClientRequest { flags: request.flags | RequestFlags::REPLAY, num_retry: 1, ino, ..request.clone() }
 }
 

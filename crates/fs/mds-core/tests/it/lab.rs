@@ -253,6 +253,13 @@ impl Lab {
         self.feed(RankEvent::Connected(id, Box::new(peer)));
     }
 
+    /// A client's process ends, and its host closes the socket.
+    pub fn hang_up(&mut self, client: u64) {
+        self.client(client).is_silent = true;
+        let id = self.client(client).connection;
+        self.feed(RankEvent::HungUp([id].into()));
+    }
+
     /// Asks for a session, and returns the answer.
     pub fn mount(&mut self, client: u64, rights: &str, metadata: &[(&'static str, &str)]) -> MClientSession {
         self.connect(client, rights);

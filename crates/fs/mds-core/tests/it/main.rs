@@ -1,11 +1,13 @@
 //! A rank with scripted clients, over RADOS in memory.
 
 mod caps;
+mod data;
 mod failover;
 mod history;
 mod lab;
 mod locks;
 mod names;
+mod outages;
 mod paths;
 mod quiesce;
 mod random;

@@ -90,8 +90,9 @@ fn a_silent_reader_loses_its_caps_and_not_its_session() {
 }
 
 #[test]
-fn a_client_that_keeps_a_revoked_cap_is_named_with_the_file_and_then_evicted() {
-    let mut lab = Lab::new();
+fn a_client_that_keeps_a_revoked_cap_is_named_with_the_file_and_evicted_if_the_operator_asks() {
+    let revoke_timeout = std::time::Duration::from_secs(300);
+    let mut lab = Lab::with(Settings { revoke_timeout, ..Settings::default() });
     let file = lab.create(X, "f");
     let stat = lab.submit(Y, &getattr(file));
     lab.wait(31);
