@@ -70,7 +70,7 @@ impl World {
     /// the dead clients that nobody waited for.
     pub fn settle(&mut self) -> Result<(), String> {
         self.calls_left = 0;
-        let healed_at = self.net.healed_at().max(self.osd.stalled_until).max(self.now);
+        let healed_at = self.net.healed_at().max(self.osd.healed_at()).max(self.now);
         self.run_until(healed_at + SEC - self.now, |_| false)?;
         self.net.partitions.clear();
 
@@ -121,6 +121,7 @@ impl World {
         }
 
         self.model.resolve(&tree)?;
+        self.check_data(&tree)?;
         self.count("audits");
         Ok(tree)
     }

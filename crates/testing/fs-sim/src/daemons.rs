@@ -1,6 +1,6 @@
 //! The shell of the MDS daemons in the simulation.
 
-use crate::clock;
+use crate::clock::Clock;
 use crate::net::{MONITOR, OSD, Process, address};
 use crate::world::{Ev, MdsProcess, World};
 use denc::Features;
@@ -25,6 +25,12 @@ pub fn draw_options(rng: &mut Rng) -> Options {
     let rank = &mut options.rank;
     let store = Options::default().rank.store;
     rank.reconnect_timeout = Duration::from_secs(10);
+    rank.revoke_timeout = Duration::from_secs(*rng.pick(&[0, 0, 0, 20]));
+    rank.max_silence = *rng.pick(&[Duration::from_secs(50), rank.max_silence]);
+    rank.fence_time = *rng.pick(&[Duration::from_secs(20), rank.fence_time]);
+    rank.max_completed_requests = *rng.pick(&[2, rank.max_completed_requests]);
+    rank.max_remembered = *rng.pick(&[4, rank.max_remembered]);
+    rank.max_caps_per_client = *rng.pick(&[10, rank.max_caps_per_client]);
     rank.min_caps_per_client = *rng.pick(&[2, 8, 100]);
     rank.store.cache_bytes = *rng.pick(&[1, 8 << 10, 24 << 10, store.cache_bytes]);
 
@@ -45,8 +51,16 @@ impl World {
         let core = Daemon::new(identity, self.daemon_options.clone(), Rng::new(self.rng.next_u64()));
 
         let connections = BTreeMap::new();
-        let process =
-            MdsProcess { name, core, mon_session: 0, osd_session: None, connections, is_flush_due: false };
+        let process = MdsProcess {
+            name,
+            core,
+            clock: Clock::draw(&mut self.rng),
+            loses_replies: false,
+            mon_session: 0,
+            osd_session: None,
+            connections,
+            is_flush_due: false,
+        };
         self.daemons.insert(gid, process);
         self.note(|| format!("mds.{name} starts as {gid}"));
         self.open_mon_session(gid);
@@ -121,7 +135,7 @@ impl World {
         let is_flush = matches!(event, Event::Flush);
         let was_flush_due = std::mem::replace(&mut process.is_flush_due, !is_flush);
         let mut effects = Vec::new();
-        process.core.handle(clock::utime(self.now), event, &mut effects);
+        process.core.handle(process.clock.read(self.now), event, &mut effects);
 
         if is_tick {
             self.after(TICK, Ev::Daemon(gid, Event::Tick));
@@ -198,6 +212,10 @@ impl World {
             let codes: Vec<_> = request.ops.iter().map(|op| op.code).collect();
             format!("mds {gid} > osd: {:?} {codes:?} = {}", request.oid, reply.result)
         });
+
+        if self.daemons.get(&gid).is_some_and(|process| process.loses_replies) {
+            return;
+        }
 
         let message = Message::new(&reply, Features(SUPPORTED)).with_tid(tid);
         self.send(OSD, gid, Ev::Daemon(gid, Event::Osd(session, message)));

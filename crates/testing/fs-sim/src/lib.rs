@@ -2,12 +2,14 @@
 //! and clients that cache as stock's do, under faults. A model of the tree judges all that the clients see.
 //!
 //! The OSD is a stand-in: one store in memory, on which the real OSD's code runs each operation. It delays,
-//! reorders and loses requests, and honours the blocklist. Peering and disks are in the crate `sim`.
+//! reorders and loses requests, applies some twice, and honours the blocklist. Each pool can stall alone.
+//! Peering and disks are in the crate `sim`.
 
 mod audit;
 mod client;
 mod clock;
 mod daemons;
+mod data;
 mod faults;
 pub mod model;
 mod monitor;

@@ -211,6 +211,12 @@ impl Model {
             return Err(format!("{key:?} is {value}, not one of {allowed:?}{}", self.describe(key)));
         };
 
+        // An rmdir leaves its directory's names absent, as they were. Such a read shows nothing of it.
+        let previous = self.history(key).nth(at + 1).map_or(0, |(_, value)| value);
+        if previous == value {
+            return Ok(());
+        }
+
         let all = self.histories.get(&key).into_iter().flatten().rev();
         let source = all.map(|(id, _)| *id).filter(|id| self.changes[*id].fate != Fate::Void).nth(at);
         if let Some(id) = source.filter(|id| matches.next().is_none() && self.changes[*id].author != reader) {

@@ -1,6 +1,7 @@
 //! The real monitor in the simulation: its store with a file system, and what follows from its maps.
 
 use crate::net::{MONITOR, Process, address};
+use crate::osd::Fence;
 use crate::world::{Ev, World};
 use mds_core::daemon::Event;
 use messages::MMdsMap;
@@ -28,6 +29,11 @@ fn first_store() -> Disk {
 
     command(&mut monitor, r#"{"prefix":"fs new","fs_name":"fs","metadata":"meta","data":"data"}"#);
     command(&mut monitor, r#"{"prefix":"fs set","fs_name":"fs","var":"session_timeout","val":"30"}"#);
+    command(&mut monitor, r#"{"prefix":"fs set","fs_name":"fs","var":"session_autoclose","val":"40"}"#);
+    command(
+        &mut monitor,
+        r#"{"prefix":"config set","who":"mon","name":"mon_osd_blocklist_default_expire","value":"10"}"#,
+    );
     for name in DAEMONS {
         let key = format!(
             r#"{{"prefix":"auth get-or-create","entity":"mds.{name}","caps":["mon","profile mds"]}}"#
@@ -92,9 +98,19 @@ impl World {
         }
 
         let is_listed = |process: &Process| osdmap.is_blocklisted(&address(AddrType::Any, *process));
-        for process in self.processes.clone().filter(is_listed).collect::<Vec<_>>() {
-            self.osd.blocklisted.entry(process).or_insert(self.osdmap_epoch);
+        let (listed, unlisted): (Vec<_>, Vec<_>) = self.processes.clone().partition(is_listed);
+        for process in listed {
+            self.osd
+                .blocklisted
+                .entry(process)
+                .or_insert(Fence { epoch: self.osdmap_epoch, since: self.now });
             self.evicted(process);
+        }
+
+        for process in unlisted {
+            if let Some(fence) = self.osd.blocklisted.remove(&process) {
+                self.fence_expired(process, fence.since);
+            }
         }
     }
 

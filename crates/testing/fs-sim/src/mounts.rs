@@ -1,6 +1,7 @@
 //! The shell of the clients in the simulation.
 
 use crate::client::{Client, Output};
+use crate::clock::Clock;
 use crate::net::{MONITOR, Process, address};
 use crate::world::{Ev, Mount, World};
 use cephx::caps::MdsCap;
@@ -68,6 +69,7 @@ impl World {
         let id = self.new_process();
         let mut client = Client::default();
         client.id = id;
+        client.clock = Clock::draw(&mut self.rng);
         client.is_like_linux = self.rng.one_in(2);
         client.cap_delay = *self.rng.pick(&[0, SEC, 5 * SEC]);
         client.page_size = *self.rng.pick(&[0, 0, 1, 3]);
@@ -76,9 +78,10 @@ impl World {
             client,
             connection: None,
             is_evicted: false,
-            may_be_evicted: false,
+            may_be_evicted: self.may_miss_revoke_timeout(),
             locked: None,
             next_call: None,
+            truncated: None,
         };
 
         self.mounts.insert(id, mount);
@@ -114,6 +117,7 @@ impl World {
     pub fn with_client(&mut self, id: Process, act: impl FnOnce(&mut Client)) {
         let Some(mount) = self.mounts.get_mut(&id) else { return };
         mount.client.now = self.now;
+        mount.client.is_data_stalled = self.now < self.osd.data.stalled_until;
         act(&mut mount.client);
 
         for output in std::mem::take(&mut mount.client.out) {

@@ -38,8 +38,10 @@ impl World {
         if !writes.is_empty() {
             let change = self.model.begin(client, writes);
             self.changes.insert(id, change);
-            if let Call::Mksnap(_, serial) = call {
-                self.snapshots.insert(serial, change);
+            match call {
+                Call::Mksnap(_, serial) => _ = self.snapshots.insert(serial, change),
+                Call::Truncate(file, size) => self.written.truncate(file.node, size),
+                _ => {}
             }
         }
 
@@ -80,7 +82,12 @@ impl World {
                     matches!(self.pending[&id].call, Call::Write(..)),
                 );
             }
-            Output::Data(object, snapc, write) => {
+            Output::Data(id, object, snapc, write) => {
+                if let Call::Write(file, end) = self.pending[&id].call {
+                    self.written.record(file.node, end, object.clone(), write.extent().offset);
+                }
+                self.maybe_lose_host(client);
+
                 let result = self.osd.write(&object, snapc, write);
                 if result < 0 {
                     return Err(format!("the OSD answers {result} to a write of {object}"));
@@ -133,6 +140,9 @@ impl World {
         match &pending.call {
             Call::StatSnapshot(path) | Call::ReaddirSnapshot(path) => {
                 self.check_snapshot(pending.client, path, &outcome)?;
+            }
+            Call::Truncate(file, _) => {
+                self.mounts.entry(pending.client).and_modify(|mount| mount.truncated = Some(*file));
             }
             Call::Lock(file) => {
                 if self.mounts.values().any(|mount| mount.locked == Some(*file) && !mount.is_evicted) {

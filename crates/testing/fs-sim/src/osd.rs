@@ -17,15 +17,25 @@ pub const DATA_POOL: PoolId = PoolId(2);
 const EBLOCKLISTED: Errno = Errno::ESHUTDOWN;
 
 #[derive(Default)]
-pub struct Osd {
-    metadata: Harness,
-    data: Harness,
-    /// The newest map that a request has named. It learns of no other, which is the worst case for fencing.
-    epoch: Epoch,
-    /// The maps in which processes came onto the blocklist.
-    pub blocklisted: BTreeMap<Process, Epoch>,
+pub struct Pool {
+    harness: Harness,
     /// No request ends before.
     pub stalled_until: u64,
+}
+
+/// When a process came onto the blocklist.
+pub struct Fence {
+    pub epoch: Epoch,
+    pub since: u64,
+}
+
+#[derive(Default)]
+pub struct Osd {
+    pub metadata: Pool,
+    pub data: Pool,
+    /// The newest map that a request has named. It learns of no other, which is the worst case for fencing.
+    epoch: Epoch,
+    pub blocklisted: BTreeMap<Process, Fence>,
     /// When each object's last request ends.
     busy_until: BTreeMap<Bytes, u64>,
     /// The results of writes, for those that are sent again.
@@ -35,23 +45,42 @@ pub struct Osd {
 }
 
 impl Osd {
+    fn pool(&mut self, pool: PoolId) -> &mut Pool {
+        if pool == METADATA_POOL { &mut self.metadata } else { &mut self.data }
+    }
+
+    /// When the last stall ends.
+    pub fn healed_at(&self) -> u64 {
+        self.metadata.stalled_until.max(self.data.stalled_until)
+    }
+
+    /// Forgets all but the newest writes of a process, as a PG's log does. The others run again if resent.
+    pub fn trim_dups(&mut self, process: Process, keep: usize) {
+        let own = self.written.range((process, 0)..=(process, u64::MAX));
+        let trimmed: Vec<_> = own.rev().skip(keep).map(|(id, _)| *id).collect();
+        for id in trimmed {
+            self.written.remove(&id);
+        }
+    }
+
     /// When a request that arrives now takes effect. Only those of one object keep their order.
     pub fn turn(&mut self, now: u64, request: &MOsdOp, rng: &mut Rng) -> u64 {
         let longest = if rng.one_in(20) { 200 * MS } else { 3 * MS };
+        let stalled_until = self.pool(request.locator.pool).stalled_until;
         let busy_until = self.busy_until.entry(request.oid.clone()).or_default();
-        *busy_until = (now.max(self.stalled_until) + rng.range(100 * US, longest)).max(*busy_until);
+        *busy_until = (now.max(stalled_until) + rng.range(100 * US, longest)).max(*busy_until);
         *busy_until
     }
 
     fn run(&mut self, pool: PoolId, name: &[u8], snapc: SnapContext, ops: &[OsdOp]) -> OpOutcome {
-        let harness = if pool == METADATA_POOL { &mut self.metadata } else { &mut self.data };
+        let harness = &mut self.pool(pool).harness;
         harness.snapc = snapc;
         harness.run(&String::from_utf8_lossy(name), ops)
     }
 
     pub fn serve(&mut self, from: Process, tid: u64, request: &MOsdOp) -> MOsdOpReply {
         self.epoch = self.epoch.max(request.epoch);
-        if self.blocklisted.get(&from).is_some_and(|since| *since <= self.epoch) {
+        if self.blocklisted.get(&from).is_some_and(|fence| fence.epoch <= self.epoch) {
             return MOsdOpReply::to(request, EBLOCKLISTED.negated(), self.epoch);
         }
         if let Some(result) = self.written.get(&(from, tid)) {
@@ -85,9 +114,15 @@ impl Osd {
         self.run(DATA_POOL, name.as_bytes(), snapc, &[op]).result
     }
 
+    /// Whether an object of the data pool has a byte that is not zero at this offset.
+    pub fn has_byte(&mut self, name: &str, offset: u64) -> bool {
+        let outcome = self.data.harness.run(name, &[OsdOp::read(offset, 1)]);
+        outcome.ops.first().is_some_and(|read| read.out.iter().any(|byte| *byte != 0))
+    }
+
     /// The names of a pool's objects, and where the last byte of each ends that is not zero.
     pub fn objects(&mut self, pool: PoolId) -> Vec<(String, u64)> {
-        let harness = if pool == METADATA_POOL { &mut self.metadata } else { &mut self.data };
+        let harness = &mut self.pool(pool).harness;
         let heads: Vec<HObject> = harness.objects().into_iter().filter(|o| o.snap == SnapId::HEAD).collect();
         let describe = |object: HObject| {
             // The head of a deleted object stays while it has clones.

@@ -17,7 +17,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const ROUNDS: usize = 2;
 const CALLS_PER_ROUND: u64 = 150;
 /// A round ends then, even if its clients were blocked most of the time.
-const ROUND_MAX: u64 = 90 * SEC;
+const ROUND_MAX: u64 = 200 * SEC;
 
 /// What came of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,6 +73,7 @@ impl World {
             mounts: BTreeMap::new(),
             dead_clients: Vec::new(),
             model: Model::default(),
+            written: Default::default(),
             calls_left: 0,
             names: *rng.pick(&[3, 5, NAMES]),
             hot_nodes: [ROOT; 3],

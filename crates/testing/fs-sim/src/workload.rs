@@ -152,6 +152,14 @@ impl World {
             return (!is_mounting).then_some((Call::Stat(ROOT_HANDLE, Caps::ANY_SHARED), Vec::new(), None));
         }
 
+        // Programs mostly truncate a file in order to write it.
+        if let Some(file) = self.mounts.get_mut(&id)?.truncated.take()
+            && self.mounts[&id].client.handles().any(|handle| handle == (file, true))
+            && self.rng.percent(70)
+        {
+            return self.draw_write(file);
+        }
+
         match self.rng.below(100) {
             0..38 => Some((self.draw_read(id)?, Vec::new(), None)),
             38..66 => self.draw_change_of_names(id),
@@ -248,6 +256,14 @@ impl World {
         }
     }
 
+    fn draw_write(&mut self, file: Handle) -> Option<Plan> {
+        let key = Key::Size(file.node);
+        let size = self.model.allowed(key, self.model.now()).into_iter().max()?;
+        let longest = if self.rng.one_in(8) { LONG_WRITE } else { 100 };
+        let end = size + self.rng.range(1, longest);
+        Some((Call::Write(file, end), vec![(key, end)], None))
+    }
+
     fn draw_change_of_attributes(&mut self, id: Process) -> Option<Plan> {
         let (call, key, value) = match self.rng.below(10) {
             0..2 => {
@@ -267,11 +283,7 @@ impl World {
             }
             _ => {
                 let file = self.pick(id, |_, _, is_writable| is_writable)?;
-                let key = Key::Size(file.node);
-                let longest = if self.rng.one_in(8) { LONG_WRITE } else { 100 };
-                let end =
-                    self.model.allowed(key, self.model.now()).into_iter().max()? + self.rng.range(1, longest);
-                (Call::Write(file, end), key, end)
+                return self.draw_write(file);
             }
         };
         Some((call, vec![(key, value)], None))

@@ -2,6 +2,8 @@
 //! the seed.
 
 use crate::client::{Call, CallId, Client, Handle};
+use crate::clock::Clock;
+use crate::data::WrittenBytes;
 use crate::model::{ChangeId, Model, Node, Stamp, Values};
 use crate::net::{Net, Process};
 use crate::osd::Osd;
@@ -33,7 +35,7 @@ pub struct Options {
 }
 
 /// The bugs that can be planted, by name.
-pub const PLANTED: [(&str, Planted); 8] = [
+pub const PLANTED: [(&str, Planted); 10] = [
     ("grant-before-release", Planted::GrantBeforeRelease),
     ("ignore-leases", Planted::IgnoreLeases),
     ("skip-size-recovery", Planted::SkipSizeRecovery),
@@ -42,6 +44,8 @@ pub const PLANTED: [(&str, Planted); 8] = [
     ("replay-backwards", Planted::ReplayBackwards),
     ("quiesce-before-flush", Planted::QuiesceBeforeFlush),
     ("quiesce-ignores-links", Planted::QuiesceIgnoresLinks),
+    ("evict-slow-writer", Planted::EvictSlowWriter),
+    ("skip-probe-after-truncation", Planted::SkipProbeAfterTruncation),
 ];
 
 /// What happens. An event for a process that has ended is lost.
@@ -59,6 +63,10 @@ pub enum Ev {
     WrittenBack(Process, Ino),
     NextCall(Process),
     Fault,
+    /// The host of this client loses power.
+    HostLost(Process),
+    /// This daemon's session with the OSD breaks.
+    OsdReset(Process),
     /// The operator releases the quiesce set with this number.
     Release(u64),
 }
@@ -66,8 +74,11 @@ pub enum Ev {
 pub struct MdsProcess {
     pub name: &'static str,
     pub core: Daemon,
+    pub clock: Clock,
     pub mon_session: u64,
     pub osd_session: Option<SessionId>,
+    /// The OSD's replies are lost until that session breaks.
+    pub loses_replies: bool,
     /// The clients of its connections.
     pub connections: BTreeMap<u64, Process>,
     pub is_flush_due: bool,
@@ -86,6 +97,8 @@ pub struct Mount {
     pub locked: Option<Handle>,
     /// It goes on with this in a snapshot.
     pub next_call: Option<Call>,
+    /// The file that it has just truncated.
+    pub truncated: Option<Handle>,
 }
 
 /// A call that has not returned.
@@ -129,6 +142,7 @@ pub struct World {
     pub dead_clients: Vec<Process>,
 
     pub model: Model,
+    pub written: WrittenBytes,
     pub calls_left: u64,
     /// How many names of a directory the workload uses.
     pub names: u8,
@@ -213,9 +227,11 @@ impl World {
             Ev::Client(client, connection, message) => self.deliver(client, connection, message),
             Ev::Map(client, map) => self.with_client(client, |client| client.handle_map(&map)),
             Ev::ClientTick(client) => self.tick_client(client),
-            Ev::WrittenBack(client, ino) => self.with_client(client, |client| client.written_back(ino)),
+            Ev::WrittenBack(client, ino) => self.finish_writeback(client, ino),
             Ev::NextCall(client) => self.next_call(client),
             Ev::Fault => self.fault(),
+            Ev::HostLost(client) => self.lose_host(client),
+            Ev::OsdReset(daemon) => self.reset_osd_session(daemon),
             Ev::Release(set) => self.release(set),
         }
     }

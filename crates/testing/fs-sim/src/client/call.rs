@@ -134,8 +134,8 @@ pub enum Output {
     Safe(CallId),
     /// The call's change is only in the cache. The client knows the snapshots up to this id.
     Buffered(CallId, u64),
-    /// A write to an object of the data pool.
-    Data(String, SnapContext, OsdOp),
+    /// The call's write to an object of the data pool.
+    Data(CallId, String, SnapContext, OsdOp),
     /// [`super::Client::written_back`] shall follow.
     WriteBack(Ino),
     /// The MDS has given this inode this number.

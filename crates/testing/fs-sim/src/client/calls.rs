@@ -116,7 +116,7 @@ impl Client {
         write.set_extent(Extent { offset: at.offset, length: 1, truncate_size, truncate_seq });
 
         let realm = inode.realm;
-        self.out.push(Output::Data(handle.ino.object(at.object), self.realms.context(realm), write));
+        self.out.push(Output::Data(id, handle.ino.object(at.object), self.realms.context(realm), write));
         self.buffer(id, handle, Caps::FILE_WR, |inode| {
             inode.attributes.size = inode.attributes.size.max(end);
             inode.has_buffers |= issued.contains(Caps::FILE_BUFFER | Caps::FILE_CACHE);

@@ -3,7 +3,6 @@
 use super::call::Output;
 use super::inode::{Attributes, Cap, CapSnap, Flush, Inode};
 use super::state::Client;
-use crate::clock;
 use bytes::Bytes;
 use denc::DencError;
 use fs_types::client::{
@@ -217,7 +216,7 @@ impl Client {
 
     fn cap_message(&self, op: CapOp, ino: Ino, dirty: Caps, attributes: &Attributes) -> MClientCaps {
         let inode = &self.inodes[&ino];
-        let now = clock::utime(self.now);
+        let now = self.clock.read(self.now);
         let oldest = self.inodes.values().filter_map(|inode| inode.flushes.keys().next()).min();
         MClientCaps {
             op,

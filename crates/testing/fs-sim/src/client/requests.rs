@@ -4,7 +4,6 @@ use super::call::{Call, CallId, DirEntry, SnapPath};
 use super::inode::XATTR;
 use super::session::LOCK_OWNER;
 use super::state::{Client, Request};
-use crate::clock;
 use crate::model::FIRST_MODE;
 use fs_types::client::{
     FileLockArgs, FilePath, LockRule, LockType, LookupInoArgs, MClientRequest, Op, OpenArgs, OpenFlags,
@@ -133,7 +132,7 @@ impl Client {
         // A lock may wait for ever.
         let mut older = self.requests.iter().filter(|(_, r)| !matches!(r.message.op, Op::SetFileLock(_)));
         request.message.oldest_client_tid = older.next().map_or(self.last_tid, |(tid, _)| *tid);
-        (request.message.stamp, request.message.num_retry) = (clock::utime(self.now), 0);
+        (request.message.stamp, request.message.num_retry) = (self.clock.read(self.now), 0);
         self.requests.insert(self.last_tid, Request { first_sent: None, ..request });
     }
 

@@ -169,7 +169,9 @@ impl Client {
     pub fn sync(&mut self) {
         for ino in self.inos() {
             if !self.inodes[&ino].is_clean() {
-                self.end_write_back(ino);
+                if !self.is_data_stalled {
+                    self.end_write_back(ino);
+                }
                 self.check_cap(ino, true);
             }
         }

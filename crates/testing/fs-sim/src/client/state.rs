@@ -3,6 +3,7 @@
 use super::call::{Call, CallId, Handle, Outcome, Output};
 use super::inode::Inode;
 use super::realms::Realms;
+use crate::clock::Clock;
 use crate::model::{Key, NAMES, Values};
 use denc::Features;
 use fs_types::client::{CapRelease, MClientRequest};
@@ -41,6 +42,10 @@ pub struct Client {
     pub id: u64,
     /// Set it before each call of a method.
     pub now: u64,
+    /// Likewise: the data pool takes no writeback.
+    pub is_data_stalled: bool,
+    /// For the times of its changes.
+    pub clock: Clock,
     /// Take it after each.
     pub out: Vec<Output>,
     /// It also buffers xattrs and larger sizes, and gives up more caps with its requests.
@@ -122,6 +127,10 @@ impl Client {
         }
 
         values
+    }
+
+    pub fn has_buffers(&self) -> bool {
+        self.inodes.values().any(|inode| inode.has_buffers)
     }
 
     /// Nothing waits, and all its changes are safe.
