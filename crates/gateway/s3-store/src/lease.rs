@@ -72,11 +72,20 @@ impl Lease {
         self.redeem(&mut transaction);
         transaction.push(Change::Put(transaction.key(table::TASKS, &[self.id]), row));
         transaction.commit.adds = true;
+        let resends = self.store.io.resend_count();
         if !transaction.commit().await? {
             return Err(Error::LeaseExpired);
         }
 
-        self.stamp = Some(stamp);
+        // The first commit expects no row, so its resend can bring back a lease that was collected meanwhile.
+        // A slow collector would then remove what is written under it.
+        let is_first = self.stamp.replace(stamp).is_none();
+        let may_be_revived =
+            is_first && self.store.io.resend_count() != resends && !self.store.has(Bug::RevivedLease);
+        if may_be_revived && self.store.osd_seconds().await > expires {
+            return Err(Error::LeaseExpired);
+        }
+
         self.expires = expires;
         self.saved = saved;
         Ok(())

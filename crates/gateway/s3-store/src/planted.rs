@@ -33,4 +33,6 @@ pub enum Bug {
     TrustsRefusal,
     /// A change of the registry leaves no receipt.
     NoReceipt,
+    /// An upload goes on under a collected lease that a resend has brought back.
+    RevivedLease,
 }

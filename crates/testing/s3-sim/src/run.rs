@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The bugs that `--inject` plants.
-pub const PLANTED: [(&str, Bug); 15] = [
+pub const PLANTED: [(&str, Bug); 16] = [
     ("unguarded", Bug::Unguarded),
     ("split-drops-versions", Bug::SplitDropsVersions),
     ("listing-stops", Bug::ListingStops),
@@ -31,6 +31,7 @@ pub const PLANTED: [(&str, Bug); 15] = [
     ("own-clock", Bug::OwnClock),
     ("trusts-refusal", Bug::TrustsRefusal),
     ("no-receipt", Bug::NoReceipt),
+    ("revived-lease", Bug::RevivedLease),
 ];
 const GATEWAYS: usize = 3;
 const CLIENTS_EACH: u32 = 3;

@@ -12,7 +12,7 @@ use s3_store::records::{Config, FORMAT, STANDARD};
 use s3_store::registry::{Update, key};
 use s3_store::{Io, LocalFuture, Store, Tuning};
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
@@ -70,6 +70,8 @@ pub struct World {
     /// The format level in use.
     pub storage_level: Cell<u16>,
     pub(crate) changes: RefCell<ChangeLog>,
+    /// Blobs that a collector has begun to release.
+    released: RefCell<BTreeSet<String>>,
     agenda: RefCell<Agenda<Event>>,
     /// With their processes.
     tasks: RefCell<BTreeMap<u64, (u64, LocalFuture<'static, ()>)>>,
@@ -94,6 +96,7 @@ impl World {
             is_full,
             storage_level: 4.into(),
             changes: RefCell::default(),
+            released: RefCell::default(),
             agenda,
             tasks,
             ready,
@@ -220,12 +223,29 @@ impl World {
         if outcome.result >= 0 {
             self.changes.borrow_mut().record(request);
         }
+        if pool == DATA_POOL && self.has_faults.get() && skew >= 0 {
+            self.check_not_released(request, outcome.result);
+        }
 
         let reply =
             |(op, (rval, data)): (&OsdOp, (i32, Bytes))| OpReply { op: op.clone().with_data(data), rval };
         let ops =
             request.ops.iter().zip(outcome.ops.into_iter().map(|op| (op.rval, op.out))).map(reply).collect();
         Answer { result: outcome.result, ops, user_version: outcome.user_version, by_replica: false }
+    }
+
+    /// No chunk may be written behind a collector, which would leave it as an orphan or remove it later.
+    fn check_not_released(&self, request: &Ask, result: i32) {
+        let name = String::from_utf8_lossy(&request.object.name);
+        let Some((blob, _)) = name.rsplit_once('.') else { return };
+
+        for op in &request.ops {
+            if op.code == OpCode::CALL && op.data.starts_with(b"s3release") {
+                self.released.borrow_mut().insert(blob.to_owned());
+            } else if op.code == OpCode::WRITEFULL && result >= 0 {
+                assert!(!self.released.borrow().contains(blob), "{name} is written behind its collector");
+            }
+        }
     }
 
     fn spawn(&self, owner: u64, task: LocalFuture<'static, ()>) {
