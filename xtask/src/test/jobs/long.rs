@@ -93,7 +93,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         seeds("sim-rbd-planted", "client", "testing/rbd-sim", "xtask sim --rbd --inject all", 60).built(),
         seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3", 50).built(),
         seeds("sim-s3-planted", "gateway", "testing/s3-sim", "xtask sim --s3 --inject all", 30).built(),
-        tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 150),
+        tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 400),
         seeds("sim-quorum", "consensus", "consensus/quorum", "xtask sim --quorum", 100),
         tests("sim-counters", "consensus", "consensus/counters", "xtask test counters", 100)
             .env("COUNTERS_SEEDS", "300"),

@@ -222,3 +222,21 @@ fn a_late_flush_for_a_removed_snapshot_undoes_no_newer_change() {
     lab.send(X, &MClientCaps { op: CapOp::FlushSnap, mode: Mode(0o100666), ..chmod }, 2);
     assert_eq!(lab.stat("f").unwrap().mode.permissions(), 0o600);
 }
+
+#[test]
+fn the_handle_of_a_file_that_only_a_snapshot_keeps_is_stale() {
+    let mut lab = Lab::new();
+    let file = lab.file("f", 1000);
+    lab.two(Op::Link, "f", "g").unwrap();
+    lab.run(Op::Mksnap, ".snap/s").unwrap();
+    lab.run(Op::Unlink, "g").unwrap();
+    lab.run(Op::Unlink, "f").unwrap();
+
+    let find = request(Op::LookupIno(LookupInoArgs::default()), file, "");
+    assert_eq!(target(&lab.call(X, &find)).size, 1000);
+
+    lab.drop_caps();
+    lab.wait(3);
+    assert_eq!(lab.strays(), 1);
+    assert_eq!(lab.try_as(X, &find).err(), Some(types::Errno::ESTALE));
+}
