@@ -275,7 +275,7 @@ impl<R: Host> Image<R> {
 
                 match now {
                     object_state::NONE if was != object_state::NONE => {
-                        // An interrupted copy-up has marked it in the older maps only. It shows the parent's bytes.
+                        // An interrupted copy-up has marked it in the older maps only. The parent shows.
                         *d = Some(self.is_shared(i as u64) && from != SnapId(0));
                     }
                     object_state::NONE => {}

@@ -56,8 +56,8 @@ impl<R: Host> Image<R> {
         });
     }
 
-    /// As [`Image::is_owner`], by what the OSD says: the lock may have been taken away. ESHUTDOWN when this client is
-    /// blocklisted.
+    /// As [`Image::is_owner`], by what the OSD says: the lock may have been taken away. ESHUTDOWN when
+    /// this client is blocklisted.
     pub async fn check_owner(&self) -> Result<bool, Errno> {
         let op = Op::read().assert_locked(&lock(&self.0.owner.cookie(), TAG), kind::EXCLUSIVE);
         match self.0.pool.operate(self.header_name(), op).await {

@@ -58,7 +58,7 @@ impl<R: Host> Image<R> {
                 Work::SnapCreate { name: name.into(), namespace: namespace.clone(), flags: quiesce.flags() };
             match self.ask_owner(work, &|_, _| ()).await {
                 Ok(()) => self.reload().await,
-                // Linux's client takes no such work, a guest may lack the rights, and the lock may have moved.
+                // Linux's client takes no such work, a guest may lack the rights, and the lock may move.
                 Err(Errno::EOPNOTSUPP | Errno::EPERM | Errno::EACCES | Errno::EAGAIN) => take().await,
                 // The owner has lost its lock, perhaps only after the snapshot.
                 Err(e) if e.code() == ERESTART || [Errno::ESHUTDOWN, Errno::EBUSY].contains(&e) => {

@@ -9,15 +9,17 @@ use serde_json::json;
 
 /// The resource that the path names.
 enum MetadataOwner {
-    Volume(Volume),
-    Snapshot(Snapshot),
+    Volume(Box<Volume>),
+    Snapshot(Box<Snapshot>),
 }
 
 impl MetadataOwner {
     fn of(ctx: &Ctx<'_>, state: &State) -> Result<MetadataOwner, Fault> {
         match ctx.param("volume_id") {
-            "" => Ok(MetadataOwner::Snapshot(find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone())),
-            id => Ok(MetadataOwner::Volume(find::volume(ctx, state, id)?.clone())),
+            "" => Ok(MetadataOwner::Snapshot(
+                find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone().into(),
+            )),
+            id => Ok(MetadataOwner::Volume(find::volume(ctx, state, id)?.clone().into())),
         }
     }
 
@@ -31,8 +33,8 @@ impl MetadataOwner {
     fn save(self, ctx: &Ctx<'_>, state: &mut State) {
         let now = Some(ctx.now.into());
         match self {
-            MetadataOwner::Volume(v) => state.volume.save(Volume { updated: now, ..v }),
-            MetadataOwner::Snapshot(s) => state.volume.save(Snapshot { updated: now, ..s }),
+            MetadataOwner::Volume(v) => state.volume.save(Volume { updated: now, ..*v }),
+            MetadataOwner::Snapshot(s) => state.volume.save(Snapshot { updated: now, ..*s }),
         }
     }
 }

@@ -1,26 +1,11 @@
 //! The checks of files' data: written bytes stay, and an evicted writer stays fenced.
 
 use crate::audit::Tree;
-use crate::model::{Key, Node};
+use crate::model::Key;
 use crate::net::Process;
 use crate::world::{Ev, World};
 use fs_types::Ino;
 use sim::clock::SEC;
-use std::collections::BTreeMap;
-
-/// The bytes that clients have written and not truncated. By file and end, each has its object and offset.
-#[derive(Default)]
-pub struct WrittenBytes(BTreeMap<(Node, u64), (String, u64)>);
-
-impl WrittenBytes {
-    pub fn record(&mut self, file: Node, end: u64, object: String, offset: u64) {
-        self.0.insert((file, end), (object, offset));
-    }
-
-    pub fn truncate(&mut self, file: Node, size: u64) {
-        self.0.retain(|(node, end), _| *node != file || *end <= size);
-    }
-}
 
 impl World {
     /// Each file of an audited tree must have its bytes.

@@ -21,6 +21,7 @@ mod quiesce;
 mod run;
 mod workload;
 mod world;
+mod written;
 
 pub use run::{Report, run};
 pub use world::{Options, PLANTED};

@@ -3,11 +3,11 @@
 
 use crate::client::{Call, CallId, Client, Handle};
 use crate::clock::Clock;
-use crate::data::WrittenBytes;
 use crate::model::{ChangeId, Model, Node, Stamp, Values};
 use crate::net::{Net, Process};
 use crate::osd::Osd;
 use crate::quiesce::Pause;
+use crate::written::WrittenBytes;
 use fs_types::Ino;
 use mds_core::Planted;
 use mds_core::daemon::{self, Daemon, Event};

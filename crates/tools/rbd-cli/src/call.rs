@@ -35,6 +35,18 @@ pub struct Call {
 }
 
 impl Call {
+    /// What a new snapshot asks of the image's other clients.
+    pub fn quiesce(&self) -> Result<rbd::Quiesce, Fail> {
+        match (self.args.is("skip-quiesce"), self.args.is("ignore-quiesce-error")) {
+            (true, true) => {
+                Err(Fail::wrong("ignore-quiesce-error cannot be used together with skip-quiesce"))
+            }
+            (true, false) => Ok(rbd::Quiesce::Skip),
+            (false, true) => Ok(rbd::Quiesce::IgnoreErrors),
+            (false, false) => Ok(rbd::Quiesce::Required),
+        }
+    }
+
     /// Nothing is connected yet.
     pub fn new(args: Args, conf: Conf) -> Call {
         Call { args, conf, local: OnceCell::new(), of_pool: RefCell::default() }

@@ -148,7 +148,7 @@ fn named_snap(call: &Call, arg_index: &mut usize) -> Result<Names, Fail> {
 /// `rbd group snap create`. (Stock says nothing when it fails.)
 pub async fn snap_create(call: &Call) -> Done {
     let names = named_snap(call, &mut 0)?;
-    let quiesce = crate::snap::quiesce(call)?;
+    let quiesce = call.quiesce()?;
     let pool = call.pool(&names).await?;
     let create = async || {
         let id = group::id_of(&pool, &names.image).await?;

@@ -6,7 +6,7 @@ use super::image::named;
 use super::print::{Fields, Form, Node, Progress, byte_u, say, table, truth};
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
 use rados::Pool;
-use rbd::{LocalImage, Open, Quiesce, group};
+use rbd::{LocalImage, Open, group};
 use types::rbd::{SnapNamespace, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
@@ -107,21 +107,11 @@ async fn kind(image: &LocalImage, namespace: &SnapNamespace) -> Result<(Fields, 
     })
 }
 
-/// What a new snapshot asks of the image's other clients.
-pub fn quiesce(call: &Call) -> Result<Quiesce, Fail> {
-    match (call.args.is("skip-quiesce"), call.args.is("ignore-quiesce-error")) {
-        (true, true) => Err(Fail::wrong("ignore-quiesce-error cannot be used together with skip-quiesce")),
-        (true, false) => Ok(Quiesce::Skip),
-        (false, true) => Ok(Quiesce::IgnoreErrors),
-        (false, false) => Ok(Quiesce::Required),
-    }
-}
-
 /// `rbd snap create`
 pub async fn create(call: &Call) -> Done {
     let args = &call.args;
     let (names, snap) = named_snap(call, Strict::Snap)?;
-    let quiesce = quiesce(call)?;
+    let quiesce = call.quiesce()?;
 
     call.with_image(&names, false, async |image| {
         let progress = Progress::new(args, "Creating snap");

@@ -56,7 +56,7 @@ pub(crate) async fn id_to_remove<R: Rados>(pool: &Pool<R>, name: &str) -> Result
     if is_incomplete || is_moving { Ok(id) } else { Err(Errno::ENOENT) }
 }
 
-/// Takes the name from an image on its way to the trash. EBUSY if others have finished that move, and restored it.
+/// Takes the name from an image on its way to the trash. EBUSY if others have restored it meanwhile.
 pub(super) async fn unlist<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Errno> {
     let check_in_trash = async || match trash_entry(pool, id).await {
         Ok(entry) if entry.state != state::RESTORING => Ok(()),

@@ -33,7 +33,7 @@ pub async fn run(call: &Call) -> Done {
         }
         "image snapshot" => {
             let names = Names::read(&call.args, IMAGE, &mut 0, Snap::None, Strict::No)?;
-            let quiesce = crate::snap::quiesce(call)?;
+            let quiesce = call.quiesce()?;
             let take = async |i: &LocalImage| {
                 i.mirror_snapshot_with(quiesce).await.map_err(explain("rbd: error creating snapshot"))
             };
