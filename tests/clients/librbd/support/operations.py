@@ -146,8 +146,8 @@ async def enable_lock(round):
 
 @operation
 async def disable_lock(round):
-    # Stock deadlocks if the feature goes while it waits for the lock.
-    await toggle(round, LOCK, paused=round.stock_writers())
+    # Stock deadlocks if the feature goes while it waits for the lock, or if it is asked for the lock that it disables.
+    await toggle(round, LOCK, paused=round.writers if round.operator.is_stock else round.stock_writers())
 
 
 @operation
