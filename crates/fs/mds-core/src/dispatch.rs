@@ -4,8 +4,8 @@ use crate::blocked::Waiter;
 use crate::session::Status;
 use crate::state::State;
 use denc::DencError;
-use fs_types::ClientId;
 use fs_types::client::{MClientRequest, MClientSession, RequestFlags, SessionOp};
+use fs_types::{ClientId, Ino};
 use messages::{Message, kinds};
 use tracing::Level;
 use types::mdsmap::state;
@@ -148,7 +148,11 @@ impl State {
 
     fn session_message(&mut self, client: ClientId, message: &MClientSession) -> Outcome {
         match message.op {
-            SessionOp::RequestRenewCaps => self.renew_session(client, message),
+            SessionOp::RequestRenewCaps => {
+                self.renew_session(client, message);
+                self.expire_snap_flushes(client);
+            }
+            SessionOp::FlushMsgAck => self.snap_flushes_ended(client, Ino(message.seq)),
             SessionOp::RequestClose => self.close_session(client),
             SessionOp::RequestFlushMdlog => self.store.flush(),
             _ => {}

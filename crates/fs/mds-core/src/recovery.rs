@@ -71,6 +71,7 @@ impl State {
                 self.send_now(client, &MClientCaps { op, ino, cap_id, seq, caps, ..MClientCaps::default() });
             }
 
+            self.await_snap_flushes(client, cap);
             self.reconnect_locks(client, cap);
             let hint = self.recovery.unloaded.entry(cap.ino).or_default();
             if cap.path_base != Ino::NONE && !cap.path.is_empty() && !cap.path.contains(&b'/') {
@@ -122,6 +123,7 @@ impl State {
         self.barrier = self.barrier.max(self.osdmap.epoch);
         self.sessions.restart_timeouts(self.now);
         self.caps.restart_timeouts(self.now);
+        self.recovery.since = self.now;
 
         // Linux repeats flushes for bits that it has given back. Nobody may get those before they are
         // applied.

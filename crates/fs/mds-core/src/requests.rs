@@ -326,6 +326,9 @@ fn finish(cx: &mut Context<'_>, request: &Request, reply: &Reply) {
 
     let mut message = cx.state.bare_reply(&request.message, reply.error);
     if request.is_replay {
+        // A replay raises versions far. A client that saw them would ignore a next daemon's lower ones.
+        cx.state.floor = cx.state.store.last_seq();
+
         // The client has had its answer. libcephfs aborts on a second trace.
         return cx.state.send_receipt(client, &message, tid);
     }

@@ -75,7 +75,7 @@ pub(crate) struct ClientRequests {
 /// What is left to do after a failover.
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
-    /// When the rank began to wait for reconnects.
+    /// When the rank began to wait for reconnects, and later when it began to serve.
     pub since: Utime,
     /// When a client that it waits for last sent caps, a flush or a replay.
     pub last_progress: Utime,
@@ -90,6 +90,8 @@ pub(crate) struct Recovery {
     pub queue: VecDeque<Ino>,
     /// The last flush of each cap among those that waited for the rank to become active, until it is handled.
     pub last_flushes: BTreeMap<(Ino, ClientId), u64>,
+    /// The caps whose flushes for snapshots are still to be repeated.
+    pub owed_snap_flushes: BTreeSet<(ClientId, Ino)>,
     /// Loads under way.
     pub loads: usize,
     /// The clients that have yet to be sent the realms as they are now.

@@ -69,6 +69,8 @@ impl State {
 
         if is_report {
             self.note_overtaking(client, message);
+        } else {
+            self.snap_flush_arrived(client, ino);
         }
         if has_cap && (is_report || !self.is_overtaken(client, message)) {
             self.apply(client, tid, message);
@@ -117,7 +119,8 @@ impl State {
         if added.intersects(Caps::ANY_FILE_WR) && !self.may_write(client, ino) {
             wanted -= Caps::ANY_WR;
         }
-        self.caps.confirm(ino, client, seq, caps);
+        let is_owing = self.recovery.owed_snap_flushes.contains(&(client, ino));
+        self.caps.confirm(ino, client, seq, caps | Caps::FILE_BUFFER.when(is_owing));
         self.caps.want(ino, client, Some(issue_seq), wanted);
     }
 

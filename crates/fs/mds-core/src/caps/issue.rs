@@ -233,6 +233,7 @@ impl State {
     pub(crate) fn remove_cap(&mut self, ino: Ino, client: ClientId, is_flushed: bool) {
         let cap = self.caps.remove(ino, client).unwrap_or_default();
         self.overtaking.remove(&(ino, client));
+        self.recovery.owed_snap_flushes.remove(&(client, ino));
         self.store.focus(ino, cap.slot);
         if !self.caps.any(ino) && self.recovery.unloaded.remove(&ino).is_none() {
             self.store.unpin(ino);

@@ -3,6 +3,7 @@
 mod flush;
 mod issue;
 mod leases;
+mod owed;
 pub(crate) mod policy;
 mod ranges;
 mod recall;

@@ -297,6 +297,12 @@ impl CapTable {
         }
     }
 
+    /// Ends such a hold without a report.
+    pub fn end_hold(&mut self, ino: Ino, client: ClientId, bits: Caps) {
+        let still_used = self.get(ino, client).map_or(Caps::NONE, |cap| cap.held - bits);
+        self.settle((ino, client), still_used, |_| true);
+    }
+
     /// Records what a client wants. It cannot take back what a reply that it has not seen yet has opened.
     pub fn want(&mut self, ino: Ino, client: ClientId, issue_seq: Option<u32>, wanted: Caps) {
         if let Some(cap) = find_mut(&mut self.caps, (ino, client)) {

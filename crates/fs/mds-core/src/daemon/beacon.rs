@@ -35,6 +35,15 @@ impl Beacons {
         self.unanswered.clear();
     }
 
+    /// The clock was set back. A replaced daemon must still become laggy, or it would evict the clients that
+    /// have gone to its successor.
+    pub fn rewind(&mut self, now: Utime) {
+        self.confirmed = self.confirmed.min(now);
+        for (_, sent) in &mut self.unanswered {
+            *sent = now.min(*sent);
+        }
+    }
+
     /// Also true after the clock was set back.
     pub fn is_due(&self, now: Utime, interval: Duration) -> bool {
         now < self.last_sent || now.since(self.last_sent) >= interval
@@ -48,5 +57,20 @@ impl Beacons {
     /// True when this monitor should be given up, early enough to reach another one within the grace.
     pub fn is_monitor_silent(&self, now: Utime, grace: Duration) -> bool {
         self.unanswered.front().is_some_and(|(_, sent)| now.since(*sent) > grace / 3)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_grace_runs_out_after_the_clock_was_set_back() {
+        let mut beacons = Beacons::default();
+        let seq = beacons.next(Utime::from_secs(1000));
+        beacons.answered(seq);
+
+        beacons.rewind(Utime::from_secs(100));
+        assert!(beacons.is_laggy(Utime::from_secs(116), Duration::from_secs(15)));
     }
 }

@@ -23,6 +23,9 @@ impl Daemon {
             return;
         }
 
+        if now < self.now {
+            self.beacons.rewind(now);
+        }
         self.now = now;
         self.started.get_or_insert(now);
         self.follow_lag(out);

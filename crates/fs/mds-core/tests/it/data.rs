@@ -240,3 +240,24 @@ fn the_handle_of_a_file_that_only_a_snapshot_keeps_is_stale() {
     assert_eq!(lab.strays(), 1);
     assert_eq!(lab.try_as(X, &find).err(), Some(types::Errno::ESTALE));
 }
+
+#[test]
+fn a_snapshots_reader_waits_for_the_flush_that_a_reconnect_announces() {
+    let mut lab = Lab::new();
+    let ino = lab.file("f", 0);
+    lab.run(Op::Mksnap, ".snap/s").unwrap();
+    lab.fail_over();
+    lab.come_back(Y);
+
+    let snap_follows = types::SnapId(1);
+    let cap = CapReconnect { ino, cap_id: lab.cap(X, ino).id, snap_follows, ..Default::default() };
+    lab.connect(X, "allow *");
+    lab.send(X, &MClientReconnect { caps: vec![cap], ..Default::default() }, 0);
+    let stat = lab.submit(Y, &request(Op::Getattr(Caps::ANY_SHARED), Ino::ROOT, "/s/f"));
+
+    let flush = MClientCaps { op: CapOp::FlushSnap, snap_follows, ..lab.flush(X, ino, 100) };
+    lab.send(X, &flush, 1);
+    let ping = lab.take::<MClientSession>(X).pop().unwrap();
+    lab.send(X, &MClientSession::new(SessionOp::FlushMsgAck, ping.seq), 0);
+    assert_eq!(target(&lab.reply(Y, stat).unwrap()).size, 100);
+}
