@@ -137,7 +137,7 @@ def build_more(b: Browser) -> None:
     b.sees(".log", "PRIVATE KEY")
     b.go("Servers")
     b.click("server <")
-    b.more("Add floating address")
+    b.more("Add floating IP")
     b.submit()
     same(b.page.locator(".facts dd").first.locator("code").count(), 2)
     b.more("Set security groups")
@@ -339,7 +339,7 @@ def main(folder: str, scratch: str, guest: str = "") -> None:
         guards_the_session(alice, bob, projects)
         if IS_LONG:
             tour(b, host, pages)
-            for title, name in [("Floating addresses", "."), ("Keys", "new"), ("Backups", "backup <")]:
+            for title, name in [("Floating IPs", "."), ("Keys", "new"), ("Backups", "backup <")]:
                 delete_all(b, title, name)
             b.go("Routers")
             b.click("router <")

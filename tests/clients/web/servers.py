@@ -225,7 +225,7 @@ def builds_balancer(b: Browser, project: str) -> None:
     b.click("Create load balancer")
     b.page.get_by_label("web1 (10.0.0.").check()
     b.fill({"Name": "shop", "Members' port": "8080", "Health monitor": "Request", "Path to request": "/health"})
-    b.fill({"Floating address": "A new one from public"})
+    b.fill({"Floating IP": "A new one from public"})
     look(b, "create-balancer")
 
     limit_floating(0)
@@ -235,7 +235,7 @@ def builds_balancer(b: Browser, project: str) -> None:
     limit_floating(1)
     b.submit()
     b.sees(".title .badge", "Online")
-    expect(fact(b, "Floating address").locator("code")).to_have_count(1)
+    expect(fact(b, "Floating IP").locator("code")).to_have_count(1)
     b.sees("td", "HTTP 80")
     [monitor] = admin.ok("GET", f"{BALANCERS}/healthmonitors")["healthmonitors"]
     same((monitor["type"], monitor["url_path"]), ("HTTP", "/health"))

@@ -153,7 +153,7 @@ impl Restore {
             && bridge::is_in_use(network)?
         {
             bail!(
-                "this machine already has a route into {}, which has the backup's floating addresses. If the \
+                "this machine already has a route into {}, which has the backup's floating IPs. If the \
                  former cloud runs here, stop it by `loligo down`, or reboot if its folder is lost. A trial \
                  beside it needs --fake-hypervisor",
                 network.trunc()
@@ -204,7 +204,7 @@ impl Restore {
         self.enter(layout, Stage::Data)
     }
 
-    /// The cloud keeps its hosts' names and its floating addresses. Its devices get a new tag, so that `down`
+    /// The cloud keeps its hosts' names and its floating IPs. Its devices get a new tag, so that `down`
     /// of one folder never removes those of the other.
     fn adopt_site(&self, settings: &mut Settings) {
         settings.is_empty = true;

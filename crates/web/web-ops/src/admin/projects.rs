@@ -57,7 +57,7 @@ const SERVICES: [Service; 3] = [
             ("subnet", "Subnets"),
             ("port", "Ports"),
             ("router", "Routers"),
-            ("floatingip", "Floating addresses"),
+            ("floatingip", "Floating IPs"),
             ("security_group", "Security groups"),
             ("security_group_rule", "Security group rules"),
         ],

@@ -89,7 +89,7 @@ fn resource_path(path: &str) -> Vec<&str> {
 /// A collection's name as words.
 fn plural(collection: &str) -> String {
     match collection.trim_start_matches("os-") {
-        "floatingips" | "floating-ips" => "floating addresses".into(),
+        "floatingips" | "floating-ips" => "floating IPs".into(),
         "keypairs" => "keys".into(),
         "interface" => "interfaces".into(),
         "subnetpools" => "subnet pools".into(),

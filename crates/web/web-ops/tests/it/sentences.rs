@@ -17,7 +17,7 @@ fn a_request_reads_as_a_sentence() {
     let volumes = format!("/volume/v3/{}/volumes", "0f".repeat(16));
     for (request, expected) in [
         ("POST /network/v2.0/networks", "created network N"),
-        ("POST /network/v2.0/floatingips", "created floating address N"),
+        ("POST /network/v2.0/floatingips", "created floating IP N"),
         ("PUT /network/v2.0/qos/policies/1", "changed policy N"),
         ("DELETE /network/v2.0/security-groups/1", "deleted security group N"),
         ("PUT /network/v2.0/routers/1/add_router_interface", "connected a subnet to router N"),

@@ -1,4 +1,4 @@
-//! What lets people and packets reach a server: security groups, floating addresses and keys.
+//! What lets people and packets reach a server: security groups, floating IPs and keys.
 
 use super::item::{Calls, Item, all, badge, choices, get, name_or_id};
 use super::networks;
@@ -29,14 +29,14 @@ pub static GROUPS: Resource = Resource {
 };
 
 pub static FLOATING: Resource = Resource {
-    title: "Floating addresses",
-    noun: ("floating address", "floating addresses"),
+    title: "Floating IPs",
+    noun: ("floating IP", "floating IPs"),
     url: "/dashboard/floating",
     calls: Calls::of::<FloatingIp>(),
     listing: Listing::Own,
     columns: &[Column("Address", "address"), Column("Status", "status"), Column("Leads to", "target")],
     create: "Allocate address",
-    empty: "No floating addresses yet. Add one on a server's page, to reach it from outside.",
+    empty: "No floating IPs yet. Add one on a server's page, to reach it from outside.",
     operations: &[Operation::delete("Another project may get the address next.")],
 };
 
@@ -126,7 +126,7 @@ impl Item for KeyPairSummary {
     }
 }
 
-/// Where a floating address leads: to one address, or port by port.
+/// Where a floating IP leads: to one address, or port by port.
 fn targets(address: &FloatingIp) -> Cell {
     if address.port_forwardings.is_empty() {
         return Cell::code(address.fixed_ip_address.map(|fixed| fixed.to_string()).unwrap_or_default());

@@ -153,13 +153,13 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
     .await
 }
 
-/// Deletes a new balancer that has not got its floating address, and words the refusal.
+/// Deletes a new balancer that has not got its floating IP, and words the refusal.
 async fn take_back(s: &Session, balancer: &Balancer, cause: &Fault) -> Fault {
     let outcome = match s.api.delete_balancer(&balancer.key().into()).await {
         Ok(()) => "No load balancer was made",
         Err(_) => "The load balancer is under Load balancers, but only has its own address",
     };
-    Fault::new(cause.status, format!("{outcome}: the floating address was refused. {}", cause.message))
+    Fault::new(cause.status, format!("{outcome}: the floating IP was refused. {}", cause.message))
 }
 
 pub async fn add_member(s: &Session, visit: &Visit, balancer: &Balancer, pool: &IdOf<Pool>) -> Outcome {

@@ -22,7 +22,7 @@ pub static BALANCERS: Resource = Resource {
     create: "Create load balancer",
     empty: "No load balancers yet. Create one to spread connections over several servers.",
     operations: &[Operation::delete(
-        "Its listeners and pools go with it. Its servers and its floating address stay.",
+        "Its listeners and pools go with it. Its servers and its floating IP stay.",
     )],
 };
 
@@ -140,7 +140,7 @@ async fn show(s: &Session, balancer: &Balancer) -> Outcome {
     }
     let facts = vec![
         ("Address", Cell::code(&balancer.vip_address)),
-        ("Floating address", Cell::list(floating.iter().map(|address| Cell::code(address.name())))),
+        ("Floating IP", Cell::list(floating.iter().map(|address| Cell::code(address.name())))),
         ("Network", NETWORKS.link_to(s, &balancer.vip_network_id).await),
         ("Open connections", Cell::number(stats.active_connections)),
         ("All connections", Cell::number(stats.total_connections)),

@@ -1,4 +1,4 @@
-//! [`FloatingChoice`]: the floating addresses that a server or a load balancer can get.
+//! [`FloatingChoice`]: the floating IPs that a server or a load balancer can get.
 
 use super::access::external_hint;
 use super::item::{Item, all, choices};
@@ -27,7 +27,7 @@ impl FloatingChoice {
     pub fn field(&self) -> Field {
         let new =
             self.external.iter().map(|network| (network.key(), format!("A new one from {}", network.name())));
-        Field::select("address", "Floating address", choices(&self.free).into_iter().chain(new))
+        Field::select("address", "Floating IP", choices(&self.free).into_iter().chain(new))
             .hint(external_hint(&self.external))
     }
 

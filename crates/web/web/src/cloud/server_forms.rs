@@ -195,7 +195,7 @@ pub async fn floating(s: &Session, visit: &Visit, server: &Server) -> Outcome {
         Field::select("port", "Leads to", targets).hint("Its network needs a router with a gateway."),
     ];
 
-    let (page, form) = SERVERS.item_form(visit, server, "Add floating address", fields);
+    let (page, form) = SERVERS.item_form(visit, server, "Add floating IP", fields);
     submit(page, form, async |f| {
         floating.connect(s, f.get("address"), &f.get("port").into()).await?;
         Ok(SERVERS.url_of(&server.id))

@@ -139,7 +139,7 @@ async fn remove(s: &Session, visit: &Visit, server: &Server, port: &str) -> Outc
         Cell::list([NETWORKS.link_to(s, &port.network_id).await, Cell::code(networks::address_of(&port))]);
 
     let (page, form) = SERVERS.item_form(visit, server, "Remove network card", []);
-    let warning = "The server loses this address, and a floating address that leads to it is disconnected.";
+    let warning = "The server loses this address, and a floating IP that leads to it is disconnected.";
     submit(page, form.confirm(warning, vec![card]).danger(), async |_| {
         s.api.detach_interface(&server.id, &port.id).await?;
         Ok(SERVERS.url_of(&server.id))

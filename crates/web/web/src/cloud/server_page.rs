@@ -149,7 +149,7 @@ async fn show(s: &Session, server: &Server) -> Outcome {
         form("Resize", "resize"),
         form("Save as image", "image"),
         form("Set security groups", "groups"),
-        form("Add floating address", "floating"),
+        form("Add floating IP", "floating"),
         SERVERS.delete_button(id),
     ]);
     if let Some(message) = server.failure() {

@@ -26,7 +26,7 @@ const IN_PLACE: &str = "\
 const NEW_SERVER: &str = "\
     A new server is made in this project, with the saved flavor, key pair, networks and security groups. \
     Each disk below becomes a new volume, and counts against the project's quotas. The server gets its \
-    former fixed addresses if they are free, and no floating address.";
+    former fixed addresses if they are free, and no floating IP.";
 const NEW_VOLUME: &str =
     "A new volume is made in this project, and counts against its quotas. Nothing that exists is changed.";
 
