@@ -12,6 +12,9 @@ const DOC: &str = "docs/develop/benchmarks.md";
 /// Rounds of a benchmark. Fewer give no median worth the name, so their figures do not go into the page.
 pub const ROUNDS: usize = 3;
 
+/// The head of the table of aims, with which a task's report ends. The page gets only the figures before it.
+pub const AIMS: &str = "\n| figure | aim | measured | |\n|---|---|---|---|\n";
+
 /// What a program prints, trimmed; nothing when it cannot run.
 pub fn output_of(program: &str, args: &[&str]) -> String {
     let out = Command::new(program).args(args).output();
@@ -30,7 +33,8 @@ pub fn machine() -> String {
 fn into_page(page: &str, task: &str, text: &str) -> String {
     let begin = format!("<!-- {task}:begin (written by `cargo xtask {task}`) -->");
     let end = format!("<!-- {task}:end -->");
-    let block = format!("{begin}\n{text}{end}");
+    let figures = text.split_once(AIMS).map_or(text, |(figures, _)| figures);
+    let block = format!("{begin}\n{figures}{end}");
     match (page.find(&begin), page.find(&end)) {
         (Some(a), Some(b)) if a < b => format!("{}{block}{}", &page[..a], &page[b + end.len()..]),
         _ => format!("{}\n\n{block}\n", page.trim_end()),
@@ -68,5 +72,11 @@ mod tests {
         let second = into_page(&format!("{first}\nmore by hand\n"), "bench", "two\n");
         assert!(second.starts_with("# P\n\nby hand\n") && second.ends_with("more by hand\n"));
         assert!(second.contains("two\n") && !second.contains("one\n"));
+    }
+
+    #[test]
+    fn aims_stay_out_of_the_page() {
+        let report = format!("figures\n{AIMS}| speed | 2 | 1.50 | aim not reached |\n");
+        assert_eq!(into_page("# P\n", "bench", &report), into_page("# P\n", "bench", "figures\n"));
     }
 }

@@ -105,7 +105,7 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
         profile.name()
     );
 
-    for (name, value) in figures.iter().filter(|figure| checks.iter().all(|check| check.name != figure.0)) {
+    for (name, value) in &figures {
         text += &format!("| {name} | {value:.*} |\n", if *value < 10.0 { 2 } else { 0 });
     }
 

@@ -3,6 +3,7 @@
 //! A comparison with stock is a report: it depends on the machine, so a missed aim is only printed. Only a
 //! loss against another build of our own, measured in pairs of runs, fails a benchmark.
 
+use crate::page;
 use anyhow::ensure;
 use std::fmt;
 
@@ -50,7 +51,7 @@ impl Check {
 
 /// The checks in Markdown.
 pub fn table(checks: &[Check]) -> String {
-    let mut text = String::from("\n| figure | aim | measured | |\n|---|---|---|---|\n");
+    let mut text = String::from(page::AIMS);
     for check in checks {
         let measured = check.measured.map_or("none".to_owned(), |figure| format!("{figure:.2}"));
         let verdict = if check.holds() { "holds" } else { "aim not reached" };
