@@ -70,12 +70,10 @@ pub(super) fn by_number(
     }
 
     refuse_if(snap != SnapId::HEAD && !cx.state.store.snap_table().snaps.contains_key(&snap), Errno::ESTALE)?;
-    let inode = cx.inode_at(ino, snap)?;
-    cx.check_at(request, at, inode, Access::NONE)?;
-
-    // A snapshot can keep a removed file's inode, but its present data goes with the last cap.
-    let is_purged = inode.mode.is_file() && inode.nlink == 0 && !cx.state.caps.any(ino);
-    refuse_if(snap == SnapId::HEAD && is_purged, Errno::ESTALE)?;
+    cx.check_at(request, at, cx.inode_at(ino, snap)?, Access::NONE)?;
+    if snap == SnapId::HEAD {
+        cx.check_not_purged(ino)?;
+    }
 
     refresh(cx, ino, snap, args.mask)?;
     Ok(Reply { target: Some(ino), snap, ..Reply::default() })

@@ -75,6 +75,12 @@ impl Context<'_> {
         refuse_if(reserved || !self.state.store.load_inode(ino)?, Errno::ESTALE)
     }
 
+    /// A snapshot can keep a removed file's inode, but its present data goes with the last cap.
+    pub(super) fn check_not_purged(&self, ino: Ino) -> Result<(), Stop> {
+        let inode = self.node(ino)?.inode();
+        refuse_if(inode.mode.is_file() && inode.nlink == 0 && !self.state.caps.any(ino), Errno::ESTALE)
+    }
+
     /// Remembers a link to a stray, so that the stray can move there.
     pub(super) fn note_link(&mut self, dir: Ino, name: &[u8], entry: &Entry) {
         if entry.remote && self.state.store.node(entry.ino).is_some_and(|node| node.is_stray()) {
@@ -97,6 +103,11 @@ impl Context<'_> {
     pub(super) fn resolve(&mut self, path: &FilePath) -> Result<Resolved, Stop> {
         let base = path.ino;
         self.load(base)?;
+
+        // Nothing is purged before the replays, and their clients may have dropped their caps since.
+        if !self.replay {
+            self.check_not_purged(base)?;
+        }
 
         let mut found = Resolved { target: Some(base), snap: SnapId::HEAD, dentry: None, base };
         let mut names = path.components().peekable();

@@ -261,3 +261,26 @@ fn a_snapshots_reader_waits_for_the_flush_that_a_reconnect_announces() {
     lab.send(X, &MClientSession::new(SessionOp::FlushMsgAck, ping.seq), 0);
     assert_eq!(target(&lab.reply(Y, stat).unwrap()).size, 100);
 }
+
+#[test]
+fn a_frozen_reader_cannot_open_its_purged_file_again() {
+    let mut lab = Lab::new();
+    let file = lab.file("f", 1000);
+    lab.two(Op::Link, "f", "g").unwrap();
+    lab.run(Op::Mksnap, ".snap/s").unwrap();
+    lab.open(Y, file, OpenFlags::NONE);
+
+    lab.run(Op::Unlink, "g").unwrap();
+    lab.run(Op::Unlink, "f").unwrap();
+    lab.drop_caps();
+    lab.hang_up(Y);
+    lab.wait(70);
+    assert_eq!(lab.strays(), 1);
+
+    // The export has made it forget its cap, so it asks for another by the file's number.
+    lab.client(Y).caps.remove(&file);
+    lab.client(Y).is_silent = false;
+    for request in [request(Op::Open(open_args(OpenFlags::NONE)), file, ""), getattr(file)] {
+        assert_eq!(lab.try_as(Y, &request).err(), Some(types::Errno::ESTALE));
+    }
+}
