@@ -11,6 +11,7 @@ import sys
 import time
 import uuid
 from contextlib import contextmanager, suppress
+from functools import cache
 from pathlib import Path
 
 import rados
@@ -167,19 +168,38 @@ def a_name_returns_before_its_deletion_is_recorded():
     disk.expect("new")
 
 
-def a_name_returns_before_its_move_is_recorded():
+@cache
+def add_fast_backend():
     ceph = Cluster(str(FOLDER / "ceph.conf")).ceph
     ceph("osd", "pool", "create", "fast", "4")
     (WORK / "keyring").write_text(
         ceph("auth", "get-or-create", "client.fast", "mon", "profile rbd", "osd", "profile rbd pool=fast")
     )
-    disk = Disk().create("old")
-    volume = imported(disk)
 
     backend = [LOLIGO, "cloud", "backend", "--dir", str(FOLDER / "cloud")]
     run(*backend, "add", "fast", "--pool", "fast", "--user", "fast", "--keyring", str(WORK / "keyring"))
     post(f"{volumes.root}/types", {"volume_type": {"name": "fast", "extra_specs": {"volume_backend_name": "fast"}}})
     delete(volumes.create("probe", volume_type="fast"))
+
+
+def a_volume_that_is_mirrored_by_its_journal_does_not_move():
+    post(f"{volumes.root}/types", {"volume_type": {"name": "home", "extra_specs": {"volume_backend_name": "ceph"}}})
+    volume, disk = new_volume("kept", volume_type="home")
+    rbd.RBD().mirror_mode_set(disk.pool, rbd.RBD_MIRROR_MODE_IMAGE)
+    with disk.open() as image:
+        image.update_features(rbd.RBD_FEATURE_JOURNALING, True)
+        image.mirror_image_enable(rbd.RBD_MIRROR_IMAGE_MODE_JOURNAL)
+
+    add_fast_backend()
+    act(volume, "os-retype", new_type="fast", migration_policy="on-demand")
+    volumes.await_message(volume, "is mirrored")
+    disk.expect("kept")
+
+
+def a_name_returns_before_its_move_is_recorded():
+    disk = Disk().create("old")
+    volume = imported(disk)
+    add_fast_backend()
 
     def retype():
         act(volume, "os-retype", new_type="fast", migration_policy="on-demand")
@@ -331,6 +351,20 @@ def a_striped_image_is_cloned_and_saved():
     restored(volumes.copy("backup", volume, incremental=True)).expect("changed")
 
 
+def a_volume_with_a_journal_is_free_after_its_revert():
+    volume, disk = new_volume("kept")
+    snapshot = volumes.copy("snapshot", volume)
+    with disk.open() as image:
+        image.update_features(rbd.RBD_FEATURE_JOURNALING, True)
+
+    act(volume, "revert", snapshot_id=snapshot)
+    act(volume, "os-reset_status", status="available")
+
+    path = f"{cloud.paths['volume']}/{volume}/action"
+    wait("the answer to a reservation", lambda: cloud.ask("POST", path, {"os-reserve": {}})[0], 202)
+    disk.expect("kept")
+
+
 def a_restore_clears_the_rest_of_a_larger_volume():
     backup = volumes.copy("backup", new_volume("saved")[0])
     volume, disk = new_volume("old", size=2)
@@ -352,6 +386,7 @@ LONG = [
     an_imported_volume_keeps_its_identity_and_its_neighbours,
     a_name_goes_to_another_image_while_it_is_managed,
     an_image_cannot_take_the_name_of_a_file,
+    a_volume_with_a_journal_is_free_after_its_revert,
     an_image_that_leaves_the_trash_keeps_its_snapshots,
     an_incremental_backup_follows_a_rollback_by_librbd,
     a_backup_that_begins_again_keeps_nothing_of_its_first_attempt,
@@ -359,8 +394,9 @@ LONG = [
     snapshots_without_object_maps_give_their_bytes,
     a_striped_image_is_cloned_and_saved,
     a_restore_clears_the_rest_of_a_larger_volume,
-    # It comes last, since new volumes may go to its backend.
+    # These come last, since new volumes may go to their backend.
     a_name_returns_before_its_move_is_recorded,
+    a_volume_that_is_mirrored_by_its_journal_does_not_move,
 ]
 CASES = {case.__name__: case for case in SHORT + LONG}
 

@@ -137,7 +137,7 @@ impl Holder {
             Holder::MirrorCopy => "is mirrored, and would lose its copy: disable its mirroring first",
             Holder::Lock => "is locked: see `rbd lock ls`",
             Holder::ManualExport => "is exported by iSCSI: remove its export first",
-            Holder::Watcher => "is in use: stop its server first",
+            Holder::Watcher => "is in use: stop its server, or the client that `rbd status` lists",
             Holder::Download => "is being downloaded",
         }
     }

@@ -9,6 +9,8 @@ use cloud_state::Timestamp;
 use cloud_state::volume::{CopyStatus, GroupSnapshot, GroupStatus, Snapshot, Status, Tables, Task, Volume};
 
 const HALF_COPIED: &str = "The volume may be half written.";
+/// Release 0.5 knows no undo snapshot, and ends a settling without one. It keeps a message that begins so.
+const HALF_REVERTED: &str = "The volume may be partly reverted.";
 const CAUSE: &str = " Cause: ";
 
 /// The message of a job that has left half a copy in a volume.
@@ -30,17 +32,48 @@ pub(crate) fn undo_snapshot(v: &Volume) -> Option<String> {
     }
 }
 
+/// The warning for a volume that settles after a revert or rollback. Release 0.5 may have written it.
+fn revert_warning(v: &Volume) -> Option<String> {
+    if !v.is_settling() {
+        return None;
+    }
+    if let Some(undo) = &v.undo_snapshot {
+        return Some(format!("{HALF_REVERTED} Its RBD snapshot {undo} has the former content."));
+    }
+
+    let why = v.why.as_deref().filter(|why| why.starts_with(HALF_REVERTED))?;
+    why.split(CAUSE).next().map(str::to_owned)
+}
+
+/// The message of a volume's failure, behind the warning if there is one.
+pub(crate) fn message(v: &Volume, cause: String) -> String {
+    match revert_warning(v) {
+        Some(warning) => format!("{warning}{CAUSE}{cause}"),
+        None => cause,
+    }
+}
+
 /// Replaces a volume's task by the one that settles it. The caller saves the volume.
 pub(crate) fn begin_settling(v: &mut Volume, now: Timestamp) {
     v.undo_snapshot = undo_snapshot(v);
     v.task = Some(Task::Extend(v.size));
     v.since = now;
+
+    v.why = match v.why.clone() {
+        Some(why) if why.starts_with(HALF_REVERTED) => Some(why),
+        Some(cause) => Some(message(v, cause)),
+        None => revert_warning(v),
+    };
 }
 
-/// The volume is whole. It keeps its status, and the cause of an error.
+/// The volume keeps its status, and the cause of an error. It is whole, unless release 0.5 has broken its
+/// revert off: nothing has undone that, so the warning stays.
 pub(crate) fn end_settling(v: &mut Volume) {
+    let warning = revert_warning(v).filter(|_| v.undo_snapshot.is_none());
     let why = v.why.take().filter(|_| matches!(v.status, Status::Error | Status::ErrorRestoring));
-    v.why = why.and_then(|why| why.rsplit(CAUSE).next().map(str::to_owned));
+    let cause = why.and_then(|why| why.rsplit(CAUSE).next().map(str::to_owned));
+
+    v.why = warning.or(cause.filter(|cause| !cause.starts_with(HALF_REVERTED)));
     v.task = None;
     v.undo_snapshot = None;
 }

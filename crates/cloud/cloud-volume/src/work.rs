@@ -284,14 +284,20 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
     let is_timeout = matches!(end, End::TimedOut(_));
 
     match end {
-        // (Nothing is told twice: each change goes to all members.)
-        End::Waits(why) if v.why.as_ref() == Some(&why) => return,
-        End::Waits(why) => v.why = Some(why),
+        End::Waits(why) => {
+            // (Nothing is told twice: each change goes to all members.)
+            let why = Some(half_written::message(&v, why));
+            if v.why == why {
+                return;
+            }
+            v.why = why;
+        }
         End::TimedOut(why) | End::Failed(why) => {
             if let Task::Revert(snapshot) = &task {
                 half_written::keep_snapshot(all, now, snapshot);
             }
 
+            let why = half_written::message(&v, why);
             let before = (v.status, v.task.clone(), v.why.replace(why));
             give_up(&mut v, &task, is_timeout, now);
             if before == (v.status, v.task.clone(), v.why.clone()) {

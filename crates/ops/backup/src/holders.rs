@@ -3,7 +3,7 @@
 use image_holders::Verdict;
 pub use image_holders::{Action, Holder};
 use rados::{Errno, Pool, Rados};
-use rbd::{Header, directory, names};
+use rbd::{Header, directory, mirror, names};
 use types::rbd::{feature, snap_ns};
 
 /// The tag of RBD's own exclusive lock. Others are set by `rbd lock add`.
@@ -53,6 +53,8 @@ async fn holds<R: Rados>(holder: Holder, pool: &Pool<R>, id: &str, header: &Head
     Ok(match holder {
         Migration => header.migration.is_some(),
         MirrorPrimary => header.has(feature::NON_PRIMARY),
+        // Mirroring by a journal takes no snapshots, and the header does not show it.
+        MirrorCopy if header.has(feature::JOURNALING) => mirror::pool::image(pool, id).await?.is_some(),
         MirrorCopy => is_mirrored(header),
         Lock => !header.lock.lockers.is_empty() && header.lock.tag != INTERNAL_LOCK,
         ManualExport => iscsi_core::mark::is_exported(pool, id).await?,

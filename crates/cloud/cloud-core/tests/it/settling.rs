@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 
 const VOLUME_API: &str = "/volume/v3/$project";
 const ATTACHED: &str = "$os-volume_attachments";
+/// Release 0.5 knows half a revert only by a message that begins so.
+const HALF_REVERTED: &str = "The volume may be partly reverted.";
 
 fn server_action(server: &str, body: &Value) -> String {
     format!("POST /compute/v2.1/servers/{server}/action {body}")
@@ -110,4 +112,41 @@ fn requests_are_refused_until_the_volume_has_settled() {
     findings.extend(finding(with_root_volume(), "$volumes", &snapshot));
 
     assert!(findings.is_empty(), "{}", findings.join("\n"));
+}
+
+fn act_on_volume(scene: &mut Scene, body: &Value) {
+    let answer = scene.call("admin", &format!("POST {VOLUME_API}/volumes/$volumes/action {body}"));
+    assert_eq!(answer.status, 202, "{body}");
+}
+
+fn record(scene: &Scene) -> Volume {
+    scene.state().volume.volumes.get(&scene.names["$volumes"]).unwrap().clone()
+}
+
+#[test]
+fn a_revert_that_is_not_undone_yet_has_the_warning_of_release_0_5() {
+    let mut scene = Scene::default();
+    scene.runs_jobs = false;
+
+    act_on_volume(&mut scene, &json!({"revert": {"snapshot_id": "$snapshots"}}));
+    act_on_volume(&mut scene, &json!({"os-reset_status": {"status": "available"}}));
+
+    let volume = record(&scene);
+    assert!(volume.is_settling());
+    assert!(volume.why.is_some_and(|why| why.starts_with(HALF_REVERTED)));
+}
+
+#[test]
+fn a_revert_that_release_0_5_has_broken_off_keeps_its_warning() {
+    let scene = Scene::default();
+    let volume = record(&scene);
+    let task = Some(Task::Extend(volume.size));
+    let settling = Volume { task, why: Some(HALF_REVERTED.to_owned()), ..volume };
+
+    let mut scene = scene.with_change(|state| state.volume.save(settling));
+    act_on_volume(&mut scene, &json!({"os-reset_status": {"status": "available"}}));
+
+    let volume = record(&scene);
+    assert!(!volume.is_settling());
+    assert_eq!(volume.why.as_deref(), Some(HALF_REVERTED));
 }

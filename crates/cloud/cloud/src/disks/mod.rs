@@ -221,6 +221,15 @@ pub async fn open<R: Host>(pool: &Pool<R>, name: &str) -> Result<Image<R>, Fail>
     }
 }
 
+/// An image's header. Unlike [`open`], this works for an image that cannot be written.
+async fn load_header<R: Host>(pool: &Pool<R>, name: &str) -> Result<Header, Fail> {
+    let load = async { Header::load(pool, &directory::id_of(pool, name).await?, true).await };
+    match load.await {
+        Err(Errno::ENOENT) => Err(Fail::never(format!("image {name} is not there"))),
+        header => header.at(name),
+    }
+}
+
 /// Opens a snapshot to read it.
 pub async fn open_at<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<Image<R>, Fail> {
     let how = Open { snap: Some(snap.to_owned()), read_only: true, ..Open::default() };
@@ -265,8 +274,17 @@ pub async fn with<R: Host, T>(
 async fn ensure_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fail> {
     match image.snap_create(name).await {
         Ok(()) | Err(Errno::EEXIST) => Ok(()),
+        // A pool's quota gives the same error.
+        Err(Errno::EDQUOT) if is_at_snap_limit(image).await.at(name)? => {
+            Err(Fail::never(format!("{name}: the image has as many snapshots as `rbd snap limit` allows")))
+        }
         Err(e) => Err(e).at(name),
     }
+}
+
+async fn is_at_snap_limit<R: Host>(image: &Image<R>) -> Result<bool, Errno> {
+    let limit = image.snap_limit().await?;
+    Ok(limit.is_some_and(|limit| image.header().snaps.len() as u64 >= limit))
 }
 
 /// Removes a user's snapshot. Clones of it keep what they share.

@@ -6,11 +6,15 @@
 use super::holders::Action;
 use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
-use super::{At, Fail, GIB, ensure_snap, forced, open, remove_snap, with};
+use super::{At, Fail, GIB, ensure_snap, forced, load_header, remove_snap};
 use cloud_core::volume::image_bytes;
 use rados::Local;
 use rados_core::Pool;
 use rbd_core::Image;
+use types::rbd::feature;
+
+const IF_LOST: &str =
+    "If it is lost, make an empty one with `rbd create`, and restore a backup into the volume";
 
 /// Makes a volume as it was in a snapshot. If that is lost, the volume keeps its former content.
 pub async fn revert(
@@ -55,18 +59,23 @@ pub async fn undo(pool: &Pool<Local>, volume: &str, undo_snapshot: &str) -> Resu
     // A pool's quota may be the very reason why the volume is half written.
     let pool = &forced(pool);
 
-    if has_snapshot(pool, volume, undo_snapshot).await? {
+    // The volume stays blocked while its image is away, since that may return half written.
+    let advise = |fail: Fail| if fail.again { fail } else { Fail::never(format!("{}. {IF_LOST}", fail.why)) };
+    let header = load_header(pool, volume).await.map_err(advise)?;
+    if header.user_snap(undo_snapshot).is_ok() {
         check_free(pool, volume, Action::RevertVolume).await?;
         let roll_back = async |image: &Image<Local>| {
             image.snap_rollback(undo_snapshot, |_, _| ()).await.at("bringing the former content back")
         };
         change(pool, volume, roll_back).await?;
+    } else if header.has(feature::JOURNALING) {
+        // Its revert was refused, and it cannot be opened for writing.
+        return Ok(());
     }
 
     change(pool, volume, async |image: &Image<Local>| remove_snap(image, undo_snapshot).await).await
 }
 
 async fn has_snapshot(pool: &Pool<Local>, volume: &str, snapshot: &str) -> Result<bool, Fail> {
-    let has_it = async |image: &Image<Local>| Ok(image.header().user_snap(snapshot).is_ok());
-    with(open(pool, volume).await?, has_it).await
+    Ok(load_header(pool, volume).await?.user_snap(snapshot).is_ok())
 }

@@ -3,7 +3,9 @@
 use super::holders::Action;
 use super::overwrite::refill;
 use super::unpack::{PIECE, Zeros, changed, unpack};
-use super::{At, CLONE_SNAP, Fail, Stop, build, defaults, encryption, open, open_at, remove_snap, with};
+use super::{
+    At, CLONE_SNAP, Fail, Stop, build, defaults, encryption, load_header, open, open_at, remove_snap, with,
+};
 use cloud_core::storage::Layout;
 use cloud_core::volume::{Content, VolumeKey};
 use diskimage::Format;
@@ -251,6 +253,11 @@ pub async fn share<R: Host>(pool: &Pool<R>, volume: &str, shared: bool) -> Resul
 
 /// Makes a volume larger.
 pub async fn extend<R: Host>(pool: &Pool<R>, volume: &str, bytes: u64) -> Result<(), Fail> {
+    // A volume with a journal must settle, too, and cannot be opened for writing.
+    if load_header(pool, volume).await?.size >= bytes {
+        return Ok(());
+    }
+
     let grow = async |image: &Image<R>| {
         if image.size() >= bytes {
             return Ok(());
