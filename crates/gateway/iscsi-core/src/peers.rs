@@ -65,13 +65,19 @@ pub(crate) async fn notify<R: Rados>(
     Ok(Reply::Silent)
 }
 
-/// Fences a gateway. The exports that name it as their owner are free then. EAGAIN while it has a shorter
-/// entry that the monitors cannot prolong.
+/// Fences a gateway. The exports that name it as their owner are free then. EAGAIN while a listed gateway has
+/// a shorter entry that the monitors cannot prolong.
 pub(crate) async fn fence<R: Rados>(store: &Store<R>, gateway: &Instance) -> Result<(), Errno> {
     match fence::raise(&store.pool.rados, &fence::entry_name(&gateway.addr), DAEMON_TERM).await {
         Ok(()) => unregister(store, gateway).await,
         Err(FenceError::Refused(errno)) => Err(errno),
         Err(error @ FenceError::EndsEarly(_)) => {
+            // Whoever took it off the list has fenced it, and this is the rest of that term.
+            let listed = store.get::<Instance>(key::gateway(gateway.portal)).await?;
+            if listed.is_none_or(|listed| listed.value != *gateway) {
+                return Ok(());
+            }
+
             tracing::warn!("the gateway at {} cannot be fenced yet: {error}", gateway.portal);
             Err(Errno::EAGAIN)
         }

@@ -130,7 +130,9 @@ fn export_lines(export: &Value) -> String {
     let [iqn, image, serial, owner] = ["iqn", "image", "serial", "owner"].map(|key| text_of(&export[key]));
     let mut lines = format!("{iqn}  image {image}  serial {serial}  owner {owner}\n");
     if export["image_removed"] == true {
-        lines += "  its image was removed or replaced, so logins fail\n";
+        let id = text_of(&export["image_id"]);
+        lines +=
+            &format!("  its image, with the id {id}, is in the trash, migrated or removed, so logins fail\n");
     }
     for login in export["logins"].as_array().into_iter().flatten() {
         let [user, mutual, initiator] = ["user", "mutual_user", "initiator"].map(|key| text_of(&login[key]));
