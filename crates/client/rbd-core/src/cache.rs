@@ -113,9 +113,8 @@ impl<R: Host> Image<R> {
             let op = self.hinted(may_be_new, writes(Op::write(), &ranges));
             let request = self.0.data.borrow().request(self.object_name(object), op);
             return self.rados().ask_then(request, move |answer| {
-                image
-                    .clone()
-                    .confirm_write(answer.checked().map(drop), move |result| image.landed(object, result));
+                let result = answer.checked().map(drop);
+                image.clone().confirm_write(object, result, move |result| image.landed(object, result));
             });
         }
 

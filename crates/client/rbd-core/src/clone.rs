@@ -9,7 +9,6 @@ use crate::sync::{AT_ONCE, GoOn, each};
 use crate::{metadata, names};
 use bytes::Bytes;
 use rados_core::{Host, Op, Pool};
-use std::cell::Cell;
 use types::osdmap::release;
 use types::rbd::{Child, Parent, feature, protection};
 use types::{Errno, PoolId, SnapId};
@@ -222,21 +221,19 @@ impl<R: Host> Image<R> {
     /// of `progress` ends it; it can be continued.
     pub async fn flatten<P: GoOn>(&self, progress: impl Fn(u64, u64) -> P) -> Result<(), Errno> {
         let parent = {
-            let _alone = self.alone().await?;
-            self.check_not_migrating()?;
+            let shared = |header: &Header| header.layout.objects(header.overlap_at(SnapId::HEAD));
+            let copy_up = async |object| self.flatten_object(object).await;
+            let last_turn = self.in_turns(shared, &copy_up, progress).await?;
+
             let header = self.header();
             let Some(parent) = header.parent.clone().filter(|parent| parent.head_overlap.is_some()) else {
                 return Err(Errno::EINVAL);
             };
 
-            let all = header.layout.objects(header.overlap_at(SnapId::HEAD));
-            let done = Cell::new(0);
-            let work = async |object| {
-                let copied = self.flatten_object(object).await;
-                done.set(done.get() + 1);
-                copied.and(progress(done.get(), all).go_on())
-            };
-            each(AT_ONCE, 0..all, &work).await?;
+            // A rollback in a pause may have removed objects that were there when we looked.
+            if last_turn.has_paused && header.snap_seq != SnapId(0) {
+                each(AT_ONCE, 0..shared(&header), &copy_up).await?;
+            }
 
             self.change_metadata(self.header_name(), self.guarded().rbd("parent_detach", |_| {})).await?;
             self.reload().await?;

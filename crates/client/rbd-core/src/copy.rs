@@ -80,6 +80,7 @@ impl<R: Host> Image<R> {
         };
 
         each(AT_ONCE, 0..all, &work).await?;
+        self.check_remains().await?;
         self.copy_metadata(to).await
     }
 
@@ -195,6 +196,7 @@ impl<R: Host> Image<R> {
         };
 
         let copied = each(AT_ONCE, 0..all, &work).await;
+        let copied = copied.and(source.check_remains().await);
         source.close().await?;
         copied
     }

@@ -80,8 +80,8 @@ impl<R: Host> Image<R> {
         }
 
         match self.quick_write(offset, &bytes) {
-            Some((request, inside)) => self.rados().ask_then(request, move |answer| {
-                inside.image.clone().confirm_write(answer.checked().map(drop), |result| {
+            Some((object, request, inside)) => self.rados().ask_then(request, move |answer| {
+                inside.image.clone().confirm_write(object, answer.checked().map(drop), |result| {
                     drop(inside);
                     then(result);
                 });
@@ -104,7 +104,7 @@ impl<R: Host> Image<R> {
         Some((x, inside))
     }
 
-    fn quick_write(&self, offset: u64, bytes: &Bytes) -> Option<(Ask, Inside<R>)> {
+    fn quick_write(&self, offset: u64, bytes: &Bytes) -> Option<(u64, Ask, Inside<R>)> {
         if self.answers_early() || !self.0.cache.is_empty() || !self.may_write_now() {
             return None;
         }
@@ -118,7 +118,7 @@ impl<R: Host> Image<R> {
         let inside = self.enter_now(true)?;
         self.touch(true);
         let op = self.hinted(may_be_new, Op::write().write_at(x.offset, bytes.clone()));
-        Some((self.0.data.borrow().request(self.object_name(x.object), op), inside))
+        Some((x.object, self.0.data.borrow().request(self.object_name(x.object), op), inside))
     }
 
     /// The part of an object that a range is. None when it lies in several, or is encrypted.

@@ -11,9 +11,10 @@
 use crate::directory;
 use crate::state::Image;
 use messages::ops::{Watch, watch_op};
-use messages::{OpCode, OsdOp};
+use messages::{OpCode, OsdFlags, OsdOp};
 use rados_core::{Host, Note, Op};
 use std::time::Duration;
+use types::rbd::feature;
 use types::{Errno, Utime};
 
 /// The lease of a new watch, whose timeout only the OSD knows (`osd_client_watch_timeout`).
@@ -52,7 +53,8 @@ impl<R: Host> Image<R> {
 
             match self.note_fence(self.0.pool.operate(self.header_name(), self.lease_op()).await) {
                 Ok(_) => self.begin_lease(start).await?,
-                Err(Errno::EBUSY) if cookie == self.0.owner.cookie() => {
+                // A change of the cookie that is under way may have overtaken this request's resend.
+                Err(Errno::EBUSY) if cookie == self.0.owner.cookie() && !self.0.owner.is_renaming.get() => {
                     self.lock_was_broken();
                     return self.check_not_fenced().and(Err(Errno::EBUSY));
                 }
@@ -108,15 +110,35 @@ impl<R: Host> Image<R> {
     /// migrated, and so counts only with a lease.
     pub(crate) fn confirm_write(
         &self,
+        object: u64,
         result: Result<(), Errno>,
         then: impl FnOnce(Result<(), Errno>) + 'static,
     ) {
-        if result.is_err() || self.is_owner() || self.has_lease() {
+        if result.is_err() || self.is_confirmed(object) {
             return then(self.note_fence(result));
         }
 
         let image = self.clone();
-        self.rados().spawn(async move { then(image.renew_lease().await) });
+        self.rados().spawn(async move { then(image.confirm_late_change(object).await) });
+    }
+
+    /// True when a change of this object, which has just landed, counts as it is.
+    pub(crate) fn is_confirmed(&self, object: u64) -> bool {
+        if self.is_owner() {
+            return !self.is_absent(object);
+        }
+        self.has_lease() && self.is_current() && !self.lacks_lock()
+    }
+
+    /// The image may have got an object map while the change was under way. That map lacks a new object.
+    pub(crate) async fn confirm_late_change(&self, object: u64) -> Result<(), Errno> {
+        self.renew_lease().await?;
+        self.refresh().await?;
+
+        if self.lacks_lock() && self.header().has(feature::OBJECT_MAP) {
+            self.own().await?;
+        }
+        self.will_exist(object..object + 1).await.map(drop)
     }
 
     /// ETIMEDOUT is also how an OSD says that a watch is not connected, so only the time shows a timeout.
@@ -129,7 +151,9 @@ impl<R: Host> Image<R> {
     fn lease_op(&self) -> Op {
         let mut ping = OsdOp::new(OpCode::WATCH);
         ping.set_watch(Watch { cookie: self.client_id().handle, op: watch_op::PING, ..Watch::default() });
-        self.if_owner(Op::read()).with(ping)
+
+        // Without the flag, Ceph's OSDs silently drop a ping that left before the pool became full.
+        self.if_owner(Op::read()).with(ping).with_flags(OsdFlags::FULL_TRY)
     }
 
     pub(crate) fn check_not_fenced(&self) -> Result<(), Errno> {

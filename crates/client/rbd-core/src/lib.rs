@@ -67,6 +67,7 @@ mod state;
 pub mod stats;
 pub mod stream;
 pub mod sync;
+mod turns;
 mod watch;
 mod work;
 mod write;

@@ -323,7 +323,11 @@ impl<R: Host> Image<R> {
             });
         });
 
-        match self.0.pool.call_write(self.header_name(), "lock", "set_cookie", &input).await {
+        owner.is_renaming.set(true);
+        let renamed = self.0.pool.call_write(self.header_name(), "lock", "set_cookie", &input).await;
+        owner.is_renaming.set(false);
+
+        match renamed {
             Ok(()) => *owner.cookie.borrow_mut() = new,
             Err(Errno::EBUSY) => self.lock_was_broken(),
             Err(_) => self.lost(),

@@ -76,6 +76,15 @@ impl<R: Host> Image<R> {
         }
     }
 
+    /// ENOENT if the snapshot or image that is read has been removed. A handle that was opened read-only hears
+    /// of no change, and gets zeros then. So whoever copies from one asks this after the last read.
+    pub async fn check_remains(&self) -> Result<(), Errno> {
+        if self.0.read_only {
+            self.reload().await?;
+        }
+        self.check_readable(self.snap())
+    }
+
     /// Repeats a read until nothing that it went by has changed under it.
     async fn confirmed<T>(&self, read: impl AsyncFn() -> Result<T, Errno>) -> Result<T, Errno> {
         loop {

@@ -10,6 +10,7 @@ use crate::sync::{AT_ONCE, Boxed, each};
 use rados_core::op::{self, Cmp};
 use rados_core::pool::key_set;
 use rados_core::{Host, Op, Pool};
+use std::cell::Cell;
 use types::rbd::{SnapInfo, SnapNamespace, feature, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
@@ -46,9 +47,7 @@ impl<R: Host> Image<R> {
             }
             self.check_writable()?;
 
-            let take = async || {
-                self.quiesced(quiesce, async || self.take_snap_alone(name, namespace).await).await.map(drop)
-            };
+            let take = async || self.take_snap(name, namespace, quiesce).await;
             if !self.lacks_lock() || self.0.access.get() != Access::User || self.owner().await.is_err() {
                 return take().await;
             }
@@ -67,6 +66,19 @@ impl<R: Host> Image<R> {
                 Err(e) => Err(e),
             }
         })
+    }
+
+    /// Takes a snapshot, or leaves none if a writer cannot be told of it: its writes would change it.
+    async fn take_snap(&self, name: &str, namespace: &SnapNamespace, quiesce: Quiesce) -> Result<(), Errno> {
+        let taken = Cell::new(None);
+        let take = async || self.take_snap_alone(name, namespace).await.map(|id| taken.set(Some(id)));
+        let announced = self.quiesced(quiesce, take).await;
+
+        if let (Err(_), Some(id)) = (announced, taken.get()) {
+            // The first error says more. A removal that stops halfway has taken the name away.
+            let _ = self.remove_snap(id).await;
+        }
+        announced
     }
 
     /// Takes a snapshot when nothing else is done with the image.

@@ -1,11 +1,9 @@
 //! Freeing the space that zeros take.
 
 use crate::directory;
-use crate::header::Rbd;
+use crate::header::{Header, Rbd};
 use crate::state::Image;
-use crate::sync::{AT_ONCE, each};
 use rados_core::{Host, Op};
-use std::cell::Cell;
 use types::Errno;
 
 impl<R: Host> Image<R> {
@@ -15,24 +13,16 @@ impl<R: Host> Image<R> {
             return Err(Errno::EINVAL);
         }
 
-        let _alone = self.alone().await?;
-        self.check_not_migrating()?;
-
-        let header = self.header();
-        let done = Cell::new(0);
-        let all = header.layout.objects(header.size);
-        let work = async |object| {
-            if !self.is_absent(object) {
-                self.sparsify_object(object, piece).await?;
-            }
-            done.set(done.get() + 1);
-            progress(done.get(), all);
-            Ok(())
-        };
-        each(AT_ONCE, 0..all, &work).await
+        let count = |header: &Header| header.layout.objects(header.size);
+        let work = async |object| self.sparsify_object(object, piece).await;
+        self.in_turns(count, work, progress).await.map(drop)
     }
 
     async fn sparsify_object(&self, object: u64, piece: u64) -> Result<(), Errno> {
+        if self.is_absent(object) {
+            return Ok(());
+        }
+
         let data = self.0.data.borrow().clone();
         let name = self.object_name(object);
 

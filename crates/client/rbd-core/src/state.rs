@@ -193,6 +193,8 @@ pub struct Ownership {
     /// Holds the work of others. Its requester would repeat it if the lock went meanwhile.
     pub(crate) working: Gate,
     pub(crate) cookie: RefCell<String>,
+    /// A request that changes the cookie is under way.
+    pub(crate) is_renaming: Cell<bool>,
     /// The work that others gave us, with its result when there is one.
     pub(crate) work: RefCell<BTreeMap<RequestId, Option<i32>>>,
     pub(crate) requesting: Gate,

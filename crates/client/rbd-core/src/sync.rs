@@ -78,6 +78,11 @@ impl Gate {
         self.alone.get()
     }
 
+    /// For the one who is in there alone: true when others wait.
+    pub(crate) fn is_wanted(&self) -> bool {
+        !self.changed.0.borrow().is_empty()
+    }
+
     /// True while nobody is in there.
     pub fn is_empty(&self) -> bool {
         !self.alone.get() && self.inside.get() == 0

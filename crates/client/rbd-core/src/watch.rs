@@ -86,8 +86,11 @@ impl<R: Host> Image<R> {
                     let image = self.clone();
                     self.rados().spawn(async move {
                         let _no_work = image.0.owner.working.enter_alone().await;
+                        let _alone = image.0.io.enter_alone().await;
+
+                        // The program may have taken the lock for good while its requests ended.
                         if !image.0.owner.keep.get() {
-                            image.release().await;
+                            image.drop_lock().await;
                         }
                     });
                     response(Ok(()))

@@ -205,8 +205,10 @@ impl<R: Host> Image<R> {
         let result = self.note_fence(self.rados().ask(request).await.checked().map(drop));
 
         // As in `confirm_write`. A discard takes ENOENT for success.
-        if !self.is_owner() && matches!(result, Ok(()) | Err(Errno::ENOENT)) {
-            self.renew_lease().await?;
+        match result {
+            Ok(()) if !self.is_confirmed(object) => Box::pin(self.confirm_late_change(object)).await?,
+            Err(Errno::ENOENT) if !self.is_owner() => self.renew_lease().await?,
+            _ => {}
         }
         result
     }

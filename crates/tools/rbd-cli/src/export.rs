@@ -131,7 +131,9 @@ async fn content(image: &LocalImage, to: &mut Target, progress: &Progress) -> Re
         progress.step(at, size);
         Ok(())
     })
-    .await
+    .await?;
+
+    image.check_remains().await
 }
 
 /// Properties, metadata, and a diff for each snapshot.
@@ -238,5 +240,10 @@ async fn diff(
     })
     .await?;
 
+    // Without its end, the diff cannot be imported.
+    image.check_remains().await?;
+    if let Some(from) = from {
+        image.header().user_snap(from)?;
+    }
     to.put(&Record::End.write(version))
 }

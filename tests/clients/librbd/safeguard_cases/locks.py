@@ -6,10 +6,12 @@ import signal
 import rbd
 
 from .harness import case, daemon_pid, frozen, happens, refused, same, wait_until
-from .session import LOCKLESS, OBJECT, QUIESCE, REQUEST_LOCK, RESIZE
+from .session import LOCKLESS, MAPLESS, MAPS, OBJECT, QUIESCE, REQUEST_LOCK, RESIZE
 
 # A client needs less to act on what it was sent. Nothing shows that step while the OSD is frozen.
 STEP_SECONDS = 0.5
+# A new handle's first lease has ended after this.
+FIRST_LEASE_SECONDS = 2.5
 
 
 @case
@@ -195,3 +197,72 @@ def new_journal_stops_writer(_ours, stock, scene):
 def new_journal_stops_cached_writer(_ours, stock, scene):
     """Once stock has enabled the journal, an open writer's cache does not write past it."""
     check_journal_stops(scene.client("ours", rbd_cache="true", rbd_cache_policy="writeback"), stock)
+
+
+def open_with_stuck_write(stock, scene, features, objects=4):
+    """Gives an image's id, and a handle whose cached write of "C" waits for space in `scene.other_pool`."""
+    stock.create_pool(scene.other_pool)
+    image_id = stock.create("disk", features=features, data_pool=scene.other_pool)
+    stock.on_image("disk", "resize", objects * OBJECT)
+    writer = scene.client("ours", rbd_cache="true", rbd_cache_policy="writeback")
+    image = writer.open("disk")
+    image.put("B")
+
+    stock.limit_objects(scene.other_pool, 1)
+    wait_until(lambda: stock.is_full(scene.other_pool))
+    writer.on_cluster("wait_for_latest_osdmap")
+    image.write(b"C", 0)
+    return image_id, image
+
+
+@case
+def acquired_lock_outlasts_waiting_handover(_ours, stock, scene):
+    """A program that acquires the lock keeps it, although a handover was waiting for its writes."""
+    image_id, image = open_with_stuck_write(stock, scene, MAPLESS)
+    rival = scene.client("stock").open("disk")
+    request = stock.overhear(image_id, REQUEST_LOCK)
+    rivals_write = scene.in_background(rival.put, "R")
+    wait_until(request.has_heard)
+    assert not happens(rivals_write.done, STEP_SECONDS)
+
+    image.keep_lock()
+    stock.limit_objects(scene.other_pool, 0)
+    image.flush()
+
+    image.put("D")
+    same(stock.inspect("disk", "letters"), "DAAA")
+
+
+@case
+def new_journal_stops_waiting_cached_write(_ours, stock, scene):
+    """A cached write that has not left when stock enables the journal does not pass it."""
+    _, image = open_with_stuck_write(stock, scene, LOCKLESS)
+    image.write(b"D", 0)
+    # A renewal of the lease would read the header, too. This one lasts for the rest of the case.
+    assert not happens(lambda: image.letters() != "DAAA", FIRST_LEASE_SECONDS)
+
+    # The writer cannot answer the notify, but the features are on by then.
+    with contextlib.suppress(TimeoutError):
+        stock.on_image("disk", "update_features", rbd.RBD_FEATURE_EXCLUSIVE_LOCK | rbd.RBD_FEATURE_JOURNALING, True)
+    stock.limit_objects(scene.other_pool, 0)
+
+    with refused("ENOSYS"):
+        image.flush()
+    same(stock.inspect("disk", "letters"), "CAAA")
+
+
+@case
+def new_map_shows_late_write(_ours, stock, scene):
+    """A write that lands after the object map was enabled and rebuilt does not read as zeros."""
+    _, image = open_with_stuck_write(stock, scene, LOCKLESS, objects=6)
+    image.write(b"D", 5 * OBJECT)
+
+    with contextlib.suppress(TimeoutError):
+        stock.on_image("disk", "update_features", rbd.RBD_FEATURE_EXCLUSIVE_LOCK | MAPS, True)
+    stock.on_image("disk", "rebuild_object_map")
+    stock.limit_objects(scene.other_pool, 0)
+    image.flush()
+
+    # Only the lock's owner reads by the map.
+    image.put("E")
+    same(image.letters(), "EAAA0D")

@@ -119,6 +119,14 @@ class Session:
         self.command("osd pool create", pool=name, pg_num=1)
         self.cluster.wait_for_latest_osdmap()
 
+    def limit_objects(self, pool, count):
+        """0 lifts the limit."""
+        self.command("osd pool set-quota", pool=pool, field="max_objects", val=str(count))
+
+    def is_full(self, pool):
+        pools = json.loads(self.command("osd dump", format="json"))["pools"]
+        return any(entry["pool_name"] == pool and "full" in entry["flags_names"] for entry in pools)
+
     def create_user(self, osd_caps):
         """Gives the options to connect with."""
         user = f"client.{self.pool.name}"
@@ -157,6 +165,11 @@ class Session:
     def clone(self, parent, snapshot, name, features=DEFAULT, pool=None):
         with self.cluster.open_ioctx(pool or self.pool.name) as target:
             rbd.RBD().clone(self.pool, parent, snapshot, target, name, features)
+
+    def copy_removed_snapshot(self, name, snapshot, copy):
+        with self.open(name, snapshot=snapshot, read_only=True) as source:
+            self.on_image(name, "remove_snap", snapshot)
+            source.copy(self.pool, copy)
 
     def on_group(self, name, method, *args):
         return getattr(rbd.Group(self.pool, name), method)(*args)

@@ -3,7 +3,7 @@
 import rbd
 
 from .harness import case, refused, same, wait_until
-from .session import HEADER_UPDATE, MAPLESS, QUIESCE
+from .session import HEADER_UPDATE, LOCKLESS, MAPLESS, QUIESCE
 
 LINK_INCOMPLETE = b"\1"
 
@@ -61,6 +61,30 @@ def removed_snapshot_gives_no_zeros(ours, stock, _scene):
     wait_until(lambda: stock.stored_letter(image_id, snap_id) is None)
     with refused("ENOENT"):
         reader.read(0, 1)
+
+
+@case
+def copy_of_removed_snapshot_fails(ours, stock, _scene):
+    """A copy fails if its snapshot has gone, although a read-only handle hears nothing of that."""
+    stock.create("disk", snapshot="snap")
+
+    with refused("ENOENT"):
+        ours.copy_removed_snapshot("disk", "snap", "copy")
+    same(stock.on_pool("list"), ["disk"])
+
+
+@case
+def unheard_snapshot_is_removed(ours, stock, scene):
+    """A snapshot of which a writer without the lock has not heard does not stay."""
+    watcher = stock.watch_slowly(stock.create("disk", features=LOCKLESS), HEADER_UPDATE)
+    taker = scene.in_background(ours.on_image, "disk", "create_snap", "snap")
+    wait_until(watcher.has_heard)
+
+    inspector = scene.client("stock")
+    wait_until(lambda: "snap" not in inspector.inspect("disk", "snapshots"))
+    watcher.answer()
+    with refused("ETIMEDOUT"):
+        taker.result()
 
 
 def create_group(client):

@@ -12,7 +12,7 @@ use rbd_core::sync::Slot;
 use rng::Rng;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::future::{Future, ready};
+use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -233,6 +233,11 @@ impl Cluster {
     }
 
     fn answer(&mut self, mut request: Ask) -> Answer {
+        // Stock's OSDs order a ping as a write. They drop one that was sent before the pool became full, and
+        // no client resends a read for that.
+        let has_watch_op = request.ops.iter().any(|op| op.code == OpCode::WATCH);
+        assert!(!has_watch_op || request.flags.has(OsdFlags::FULL_TRY), "stock's OSDs may drop this");
+
         // The OSD does not hear of watches here, so it could not answer their pings.
         request.ops.retain(|op| op.code != OpCode::WATCH);
         if request.ops.is_empty() {
@@ -322,8 +327,12 @@ impl Rados for FakeCluster {
         self.0.time.get()
     }
 
+    /// Lets the other tasks run once.
     fn sleep(&self, _: Duration) -> impl Future<Output = ()> {
-        ready(())
+        let mut has_waited = false;
+        poll_fn(
+            move |_| if std::mem::replace(&mut has_waited, true) { Poll::Ready(()) } else { Poll::Pending },
+        )
     }
 }
 

@@ -7,6 +7,7 @@ mod interruptions;
 mod migration;
 mod mirror;
 mod options;
+mod turns;
 
 use bytes::Bytes;
 use fake_cluster::FakeCluster;
@@ -221,6 +222,21 @@ fn a_pattern_is_not_repeated_in_memory_for_its_whole_range() {
         // (The range is cut off where the image ends. No machine could hold it.)
         image.write_same(1, 3 << 60, Bytes::from_static(b"abc")).await.unwrap();
         assert_eq!(image.read(1, SIZE - 1).await.unwrap(), b"abc".repeat(SIZE as usize / 3));
+    });
+}
+
+#[test]
+fn a_lease_is_renewed_on_a_pool_that_has_just_become_full() {
+    let cluster = FakeCluster::new(1);
+    let pool = cluster.pool();
+    cluster.run(async {
+        directory::create(&pool, "i", SIZE, &Create::default()).await.unwrap();
+        let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
+        image.write(0, vec![1; 512].into()).await.unwrap();
+
+        cluster.fill();
+        cluster.advance(60);
+        assert_eq!(image.read(0, 512).await.unwrap(), vec![1; 512]);
     });
 }
 
