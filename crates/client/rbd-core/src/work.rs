@@ -3,7 +3,7 @@
 use crate::directory;
 use crate::notify::{ERESTART, NOTIFY, News, RequestId, Work, read_response};
 use crate::quiesce::Quiesce;
-use crate::state::{Image, Request};
+use crate::state::{Access, Image, Request};
 use crate::sync::within;
 use rados_core::Host;
 use std::time::Duration;
@@ -17,6 +17,11 @@ impl<R: Host> Image<R> {
     pub(crate) async fn work(&self, work: Work, progress: impl Fn(u64, u64)) -> Result<(), Errno> {
         // A migration takes long, and can go on elsewhere.
         let _keeps_lock = if work == Work::Migrate { None } else { Some(self.0.owner.working.enter().await) };
+
+        // A user's change behind a demotion would reach no peer.
+        if self.0.access.get() == Access::Operator {
+            return Err(Errno::EROFS);
+        }
 
         // Others rename snapshots without the lock.
         self.catch_up().await?;

@@ -205,7 +205,7 @@ async fn remove_content<R: Host, P: GoOn>(
     };
 
     let removed = async {
-        let _operating = image.operate();
+        let _operating = image.operate().await;
         image.remove_user_snaps(|_| false).await?;
         image.remove_mirror_snaps(|_| true).await?;
 

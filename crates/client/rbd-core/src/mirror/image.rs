@@ -87,7 +87,9 @@ impl<R: Host> Image<R> {
         pool::image(self.pool(), self.id()).await
     }
 
-    pub(crate) fn operate(&self) -> Operating<'_, R> {
+    /// Waits for the work of other clients, which would get the same access.
+    pub(crate) async fn operate(&self) -> Operating<'_, R> {
+        let _no_work = self.0.owner.working.enter_alone().await;
         Operating(self, self.0.access.replace(Access::Operator))
     }
 
@@ -228,7 +230,7 @@ impl<R: Host> Image<R> {
             return refuse(Errno::EINVAL, "the image is not primary: add --force to disable its mirroring");
         }
 
-        let _operating = self.operate();
+        let _operating = self.operate().await;
         for snap in self.header().snaps.keys() {
             for child in self.children(*snap).await? {
                 let its_pool = Pool { id: PoolId(child.pool), ..self.pool().in_namespace(child.namespace) };
@@ -279,7 +281,7 @@ impl<R: Host> Image<R> {
     /// Closes the image to writers, so that another site can be promoted without loss.
     pub async fn mirror_demote(&self) -> Result<(), Error> {
         let mirror = self.enabled_mirror().await?;
-        let _operating = self.operate();
+        let _operating = self.operate().await;
         let last = self.header().mirror_snaps().pop();
         let is_interrupted =
             |last: MirrorSnap| last.is_original() && !(last.is_demoted() && last.fields.complete);
@@ -303,7 +305,7 @@ impl<R: Host> Image<R> {
     /// Opens the image to writers. Without `force`, the other site's demotion must have arrived.
     pub async fn mirror_promote(&self, force: bool) -> Result<(), Error> {
         let mirror = self.enabled_mirror().await?;
-        let _operating = self.operate();
+        let _operating = self.operate().await;
         let snaps = self.header().mirror_snaps();
         let is_free = |base: &MirrorSnap| base.is_demoted() || base.is_original();
         match history::base(&snaps) {

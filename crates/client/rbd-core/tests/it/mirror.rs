@@ -3,6 +3,7 @@
 use crate::fake_cluster::FakeCluster;
 use rados_core::Pool;
 use rbd_core::mirror::{Direction, ImageMode, Link, PoolMode, Replay, Report, pool};
+use rbd_core::notify::{ClientId, News, RequestId, Work};
 use rbd_core::sync::within;
 use rbd_core::{Create, Image, Open, directory};
 use rng::Rng;
@@ -308,4 +309,39 @@ fn fast_diff_has_what_a_rollback_has_changed() {
         image.diff(Some("c"), 0, SIZE, false, true, count).await.unwrap();
         assert_eq!(changed, 1);
     });
+}
+
+#[test]
+fn a_demotion_takes_no_snapshot_for_another_client_behind_its_own() {
+    let mut taken = 0;
+    for steps in 0.. {
+        let sites = Sites::new(1);
+        sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &Create::default()).await.unwrap());
+
+        let has_ended = sites.image(0, "i", async |image| {
+            image.mirror_enable(ImageMode::Snapshot).await.unwrap();
+            let mut demotion = std::pin::pin!(image.mirror_demote());
+            let mut polls = 0..steps;
+            let pause = std::future::poll_fn(|_| polls.next().map_or(Poll::Ready(()), |_| Poll::Pending));
+            if within(pause, &mut demotion).await.is_some() {
+                return true;
+            }
+
+            let id = RequestId { client: ClientId { gid: 1, handle: 1 }, request: 1 };
+            let work = Work::SnapCreate { name: "late".into(), namespace: Default::default(), flags: 0 };
+            sites.0[0].deliver(News::Work(Some(id), work)).await;
+            demotion.await.unwrap();
+            false
+        });
+
+        // No peer would copy a snapshot behind the demotion's, and a later promotion would remove it.
+        let header = sites.image(0, "i", async |image| image.header());
+        let newest = header.snaps.values().last().unwrap();
+        assert_eq!(newest.info.namespace.kind, snap_ns::MIRROR, "after {steps} steps");
+
+        taken += u32::from(header.user_snap("late").is_ok());
+        if has_ended {
+            return assert!(taken > 0);
+        }
+    }
 }
