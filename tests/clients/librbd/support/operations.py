@@ -149,6 +149,10 @@ async def disable_lock(round):
     # Stock deadlocks if the feature goes while it waits for the lock, or if it is asked for the lock that it disables.
     await toggle(round, LOCK, paused=round.writers if round.operator.is_stock else round.stock_writers())
 
+    # Stock keeps the lock until its next call. If it hears of a snapshot before that, it never lets go.
+    if round.operator.is_stock and not round.operator.is_lost:
+        await round.operator.call("on_image", round.image.name, "size")
+
 
 @operation
 async def enable_object_map(round):
