@@ -76,8 +76,8 @@ impl<R: Host> Image<R> {
         }
     }
 
-    /// ENOENT if the snapshot or image that is read has been removed. A handle that was opened read-only hears
-    /// of no change, and gets zeros then. So whoever copies from one asks this after the last read.
+    /// ENOENT if the snapshot or image that is read has been removed. A handle that was opened read-only
+    /// hears of no change, and gets zeros then. So whoever copies from one asks this after the last read.
     pub async fn check_remains(&self) -> Result<(), Errno> {
         if self.0.read_only {
             self.reload().await?;
