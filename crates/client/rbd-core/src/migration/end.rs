@@ -115,6 +115,7 @@ pub(super) async fn take_back<R: Host>(pair: &Pair<R>, progress: &impl Fn(u64, u
 
         if target.exists().await? {
             target.check_unused(0).await?;
+            target.detach_lost_parent().await?;
             let with_target = async |image: &Image<R>| {
                 source.with_image(async |old| empty_target(pair, old, image, progress).await).await
             };

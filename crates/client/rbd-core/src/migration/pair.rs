@@ -2,14 +2,14 @@
 
 use crate::directory::{self, TRASHED_BY_MIGRATION, ignore};
 pub(super) use crate::error::{Error, refuse};
-use crate::header::{Rbd, update_key};
+use crate::header::{Header, Rbd, update_key};
 use crate::migration::spec::{Role, Spec, State};
 use crate::names;
 use crate::notify::{News, tell_all};
 use crate::state::Image;
 use bytes::Bytes;
 use rados_core::{Host, Op, Pool};
-use types::Errno;
+use types::{Errno, PoolId};
 
 /// Where one image of a migration is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,6 +164,24 @@ impl<R: Host> Side<R> {
         let done = done?;
         closed?;
         Ok(done)
+    }
+
+    /// Lets a half made target be opened for its removal. It names its parent before it is on the parent's
+    /// list, so the parent may have been migrated away in between.
+    pub async fn detach_lost_parent(&self) -> Result<(), Errno> {
+        if self.spec.is_some() {
+            return Ok(());
+        }
+        let Some(parent) = Header::load(&self.pool, &self.id, true).await?.parent else { return Ok(()) };
+
+        let its_pool = Pool { id: PoolId(parent.pool), ..self.pool.in_namespace(parent.namespace.clone()) };
+        let its_header = Header::load(&its_pool, &parent.image_id, true).await;
+        match its_header.and_then(|header| header.snap(parent.snap).map(drop)) {
+            Err(Errno::ENOENT) => {
+                self.pool.operate(self.header(), Op::write().rbd("parent_detach", |_| {})).await.map(drop)
+            }
+            found => found,
+        }
     }
 
     /// EBUSY when more than so many have the image open.

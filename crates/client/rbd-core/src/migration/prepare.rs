@@ -192,6 +192,7 @@ async fn make_target<R: Host>(pair: &mut Pair<R>, how: &Create) -> Result<(), Er
     trash_source(&pair.source).await?;
     if pair.target.spec.is_none() {
         if pair.target.exists().await? {
+            pair.target.detach_lost_parent().await?;
             pair.target.with_image(async |image| Ok(remove_content(image, 0, &|_, _| ()).await?)).await?;
         }
         remove_header(&pair.target).await?;

@@ -442,3 +442,53 @@ fn what_would_lose_data_is_refused() {
         assert_eq!(errno(cluster.run(migration::abort(&pool, "i", |_, _| ()))), Errno::EINVAL);
     }
 }
+
+#[test]
+fn an_interrupted_prepare_of_a_clone_outlasts_the_migration_of_its_parent() {
+    let base = FakeCluster::new(1);
+    let how = Create { features: feature::LAYERING, ..Create::default() };
+    base.run(async {
+        directory::create(&base.pool(), "parent", SIZE, &how).await.unwrap();
+        let parent = Image::open(&base.pool(), "parent", &Open::default()).await.unwrap();
+        parent.write(0, vec![1; 512].into()).await.unwrap();
+        parent.snap_create("s").await.unwrap();
+        parent.clone_to("s", &base.pool(), "clone", &how, 2).await.unwrap();
+        parent.close().await.unwrap();
+    });
+
+    let prepare =
+        async |pool: &Pool<FakeCluster>, name| migration::prepare(pool, name, pool, "", &how, false).await;
+    for writes in 1.. {
+        let cluster = base.fork(1);
+        if cluster.run_for(writes, prepare(&cluster.pool(), "clone")).is_some() {
+            return assert!(writes > 5);
+        }
+
+        let cluster = cluster.after_a_crash();
+        cluster.run(async {
+            let pool = cluster.pool();
+            prepare(&pool, "parent").await.unwrap();
+            migration::execute(&pool, "parent", |_, _| ()).await.unwrap();
+            migration::commit(&pool, "parent", |_, _| ()).await.unwrap();
+        });
+
+        for is_repeated in [false, true] {
+            let cluster = cluster.fork(2);
+            cluster.run(async {
+                let pool = cluster.pool();
+                if is_repeated {
+                    assert_eq!(prepare(&pool, "clone").await, Ok(()), "after {writes} writes");
+                } else if migration::status(&pool, "clone").await.is_ok() {
+                    assert_eq!(
+                        migration::abort(&pool, "clone", |_, _| ()).await,
+                        Ok(()),
+                        "after {writes} writes"
+                    );
+                }
+
+                let clone = Image::open(&pool, "clone", &READ_ONLY).await.unwrap();
+                assert_eq!(clone.read(0, 512).await.unwrap(), vec![1; 512]);
+            });
+        }
+    }
+}
