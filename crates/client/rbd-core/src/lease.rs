@@ -9,7 +9,7 @@
 //! has ended. Its successor has written since.
 
 use crate::directory;
-use crate::state::Image;
+use crate::state::{Access, Image};
 use messages::ops::{Watch, watch_op};
 use messages::{OpCode, OsdFlags, OsdOp};
 use rados_core::{Host, Note, Op};
@@ -41,6 +41,14 @@ impl<R: Host> Image<R> {
             return Ok(());
         }
         Box::pin(self.renew_expired_lease()).await
+    }
+
+    /// The same right before a change. The renewal may show that the image was demoted since its work began.
+    pub(crate) async fn lease_for_change(&self) -> Result<(), Errno> {
+        self.renew_lease().await?;
+
+        let is_copy = self.0.header.borrow().has(feature::NON_PRIMARY);
+        if is_copy && self.0.access.get() == Access::User { Err(Errno::EROFS) } else { Ok(()) }
     }
 
     async fn renew_expired_lease(&self) -> Result<(), Errno> {
@@ -102,7 +110,7 @@ impl<R: Host> Image<R> {
 
     /// Changes the header or an object map, under the lease.
     pub(crate) async fn change_metadata(&self, oid: String, op: Op) -> Result<(), Errno> {
-        self.renew_lease().await?;
+        self.lease_for_change().await?;
         self.note_fence(self.0.pool.operate(oid, op).await.map(drop))
     }
 

@@ -106,7 +106,7 @@ impl<R: Host> Image<R> {
             let cut = |parent: Parent| {
                 Some(Parent { head_overlap: Some(parent.head_overlap?.min(size)), ..parent })
             };
-            self.renew_lease().await?;
+            self.lease_for_change().await?;
             self.0.is_unannounced.set(true);
             update_parent(self.pool(), self.id(), cut).await?;
             self.reload().await?;

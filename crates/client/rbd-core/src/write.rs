@@ -163,7 +163,7 @@ impl<R: Host> Image<R> {
         }
         self.will_exist(x.object..x.object + 1).await.map_err(plain)?;
 
-        self.renew_lease().await.map_err(plain)?;
+        self.lease_for_change().await.map_err(plain)?;
         let object = self.object_name(x.object);
         let at = x.offset;
         let request =
@@ -200,7 +200,7 @@ impl<R: Host> Image<R> {
     }
 
     pub(crate) async fn change_object(&self, object: u64, op: Op) -> Result<(), Errno> {
-        self.renew_lease().await?;
+        self.lease_for_change().await?;
         let request = self.0.data.borrow().request(self.object_name(object), op);
         let result = self.note_fence(self.rados().ask(request).await.checked().map(drop));
 
@@ -276,7 +276,7 @@ impl<R: Host> Image<R> {
         // The snapshots shall have the bytes, too: so they are written as if there was no snapshot yet.
         self.mark_in_snaps(object).await?;
         self.will_exist(object..object + 1).await?;
-        self.renew_lease().await?;
+        self.lease_for_change().await?;
         let mut request = self.0.data.borrow().request(self.object_name(object), copy);
         request.snapc = SnapContext::default();
         self.note_fence(self.rados().ask(request).await.checked())?;

@@ -345,3 +345,35 @@ fn a_demotion_takes_no_snapshot_for_another_client_behind_its_own() {
         }
     }
 }
+
+#[test]
+fn a_client_that_was_frozen_during_a_demotion_takes_no_snapshot_behind_it() {
+    let how = Create { features: types::rbd::feature::LAYERING, ..Create::default() };
+    for steps in 0.. {
+        let sites = Sites::new(1);
+        sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &how).await.unwrap());
+
+        let has_ended = sites.image(0, "i", async |image| {
+            image.mirror_enable(ImageMode::Snapshot).await.unwrap();
+            let mut snapshot = std::pin::pin!(image.mirror_snapshot());
+            let mut polls = 0..steps;
+            let pause = std::future::poll_fn(|_| polls.next().map_or(Poll::Ready(()), |_| Poll::Pending));
+            if within(pause, &mut snapshot).await.is_some() {
+                return true;
+            }
+
+            sites.0[0].advance(60);
+            let other = Image::open(image.pool(), "i", &Open::default()).await.unwrap();
+            other.mirror_demote().await.unwrap();
+
+            let result = snapshot.await;
+            let header = Image::open(image.pool(), "i", &Open::default()).await.unwrap().header();
+            assert!(header.mirror_snaps().last().unwrap().is_demoted(), "after {steps} steps: {result:?}");
+            false
+        });
+
+        if has_ended {
+            return assert!(steps > 5);
+        }
+    }
+}
