@@ -268,6 +268,14 @@ impl<R: Host> Transfer<'_, R> {
             found => found?,
         };
         let is_there = |snap| snap != SnapId(0) && state_at(&clones, seq, snap).is_some();
+
+        // A write beside a shrink can leave bytes behind the image's end, and a growth uncovers them.
+        let is_uncovered =
+            |old: u64| old < source.size() && object >= header.layout.objects(old - old % period);
+        if is_there(to) && header.size_at(from).is_ok_and(is_uncovered) {
+            return Ok(whole);
+        }
+
         Ok(match is_there(from) && is_there(to) {
             true => object_diff(&clones, seq, from, to),
             false if differs(&clones, seq, from, to) => whole,

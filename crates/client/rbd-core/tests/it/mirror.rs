@@ -377,3 +377,25 @@ fn a_client_that_was_frozen_during_a_demotion_takes_no_snapshot_behind_it() {
         }
     }
 }
+
+#[test]
+fn bytes_that_a_growth_uncovers_reach_the_copy() {
+    let mut sites = Sites::new(1);
+    let how = Create { order: 14, features: types::rbd::feature::LAYERING, ..Create::default() };
+    sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &how).await.unwrap());
+
+    sites.image(0, "i", async |writer| {
+        let other = Image::open(writer.pool(), "i", &Open::default()).await.unwrap();
+        other.resize(4096, true, |_, _| ()).await.unwrap();
+        writer.write(8192, vec![7; 512].into()).await.unwrap();
+
+        other.mirror_enable(ImageMode::Snapshot).await.unwrap();
+        other.resize(SIZE, false, |_, _| ()).await.unwrap();
+        other.mirror_snapshot().await.unwrap();
+    });
+    sites.replay(1, u32::MAX).unwrap();
+
+    let bytes_at = |at| sites.image(at, "i", async |image| image.read(8192, 512).await.unwrap());
+    assert_eq!(bytes_at(0), vec![7; 512]);
+    assert_eq!(bytes_at(1), vec![7; 512]);
+}
