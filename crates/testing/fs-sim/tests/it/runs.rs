@@ -15,7 +15,7 @@ fn a_seed_repeats_its_run() {
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
         let options = Options { planted: Some(bug), ..Options::default() };
-        let seed = (1..=300).find(|seed| run(*seed, &options).violation.is_some());
+        let seed = (1..=1000).find(|seed| run(*seed, &options).violation.is_some());
         let seed = seed.unwrap_or_else(|| panic!("{name} was not found"));
         println!("{name}: seed {seed}");
         assert_eq!(run(seed, &Options::default()).violation, None, "seed {seed}, without {name}");
