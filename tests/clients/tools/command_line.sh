@@ -103,6 +103,9 @@ holds 'd[0]["item"] == "rbd:disks/one"' backup ls --store nas
 ID=$(json 'd[0]["id"]' <document)
 holds 'd["is_ok"] and d["findings"] == []' backup verify --store nas
 holds 'd["is_dry_run"] and d["restored"] == [{"kind": "rbd", "name": "disks/two"}]' backup restore "$ID" --to disks/two --dry-run
+# An exported image is not restored in place.
+loligo iscsi export rm $IQN
+holds 'd == []' iscsi export list
 holds 'd["is_ok"] and d["restored"][0]["name"] == "disks/one"' backup restore "$ID" --in-place
 holds 'd["restored"][0]["former_id"]' backup undo-restore disks/one "$(json 'd["restored"][0]["former_id"]' <document)"
 holds 'd["restored"][0]["kind"] == "volume" and d["restored"][0]["id"]' backup restore "$ID" --new
@@ -126,8 +129,6 @@ for words in "backup store" notify; do
 done
 
 loligo notify rm ops
-loligo iscsi export rm $IQN
-holds 'd == []' iscsi export list
 
 say "a command that finds a problem prints its document, and fails"
 holds 'd["stopped"] >= 5' down
