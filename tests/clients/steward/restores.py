@@ -705,8 +705,9 @@ def snapshot_retention():
     head = scribble("r/disk")
 
     def snapshots():
+        """One that is being removed is in RBD's trash, under a name that opens nothing."""
         with cluster.open_ioctx("r") as io, Image(io, "disk", read_only=True) as image:
-            return [snapshot["name"] for snapshot in image.list_snaps()]
+            return [snapshot["name"] for snapshot in image.list_snaps() if "trash" not in snapshot]
 
     def check_whole():
         left = snapshots()
