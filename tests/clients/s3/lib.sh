@@ -4,7 +4,7 @@
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck disable=SC2034 # The scripts use it.
 TOOLS=$HERE/../../../target/tools
-export PYTHONPATH=$HERE/support:$HERE/.. PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.0.1,localhost,.localhost
+export PYTHONPATH=$HERE/support:$HERE/..${PYTHONPATH:+:$PYTHONPATH} PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.0.1,localhost,.localhost
 # No client looks for keys anywhere but in its environment.
 export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
 

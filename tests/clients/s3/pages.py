@@ -4,8 +4,9 @@ import pathlib
 import subprocess
 import sys
 
-from browser import TIMEOUT_MS, chromium
 from playwright.sync_api import expect
+
+from harness.browser import TIMEOUT_MS, chromium
 
 NAME = "<img src=x onerror=alert(1)> 100% ü.html"
 PAGE = b"<script>alert(1)</script>" * 400_000

@@ -2,7 +2,7 @@
 # For the steward's scripts, which source ../lib.sh first.
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-export PYTHONPATH=$HERE:$HERE/..:$HERE/../cloud/support PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.0.1,localhost T
+export PYTHONPATH=$HERE:$HERE/..:$HERE/../cloud/support${PYTHONPATH:+:$PYTHONPATH} PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.0.1,localhost T
 
 # own_cluster FLAG...: a cluster of `loligo up` in $OWN, which goes with the script.
 own_cluster() {

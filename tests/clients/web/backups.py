@@ -6,10 +6,11 @@ import os
 import tarfile
 from pathlib import Path
 
-from browser import DESK, Browser, chromium
 from o_http import same
 from stewards import T, loligo, run, say, until
 from tenants import API, PASSWORD, SERVERS, STORE, blocked, set_up
+
+from harness.browser import DESK, Browser, chromium
 
 PHONE = {"width": 390, "height": 800}
 # Markup, quotes, and what URLs and headers give a meaning to.

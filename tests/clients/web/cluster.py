@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from browser import DESK, PHONE, Browser
+from harness.browser import DESK, PHONE, Browser
 
 FOLDER, SCRATCH = map(Path, sys.argv[1:])
 # Markup, quotes and right-to-left text.

@@ -5,8 +5,9 @@ usage: disks.py URL BUTTON OUTCOME [DISK]
 
 import sys
 
-from browser import chromium
 from playwright.sync_api import expect
+
+from harness.browser import chromium
 
 url, button, outcome, *disk = sys.argv[1:]
 with chromium(ignore_https_errors=True) as browser:

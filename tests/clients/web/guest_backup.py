@@ -3,10 +3,11 @@
 import os
 from pathlib import Path
 
-from browser import DESK, PHONE, TIMEOUT_MS, Browser, chromium
 from o_http import Cloud, openrc, same
 from playwright.sync_api import expect
 from stewards import T, say, until
+
+from harness.browser import DESK, PHONE, TIMEOUT_MS, Browser, chromium
 
 OWN = os.environ["OWN"]
 # Only the guest knows the file's content, and it tells its log.

@@ -10,8 +10,9 @@ from collections.abc import Callable
 
 import requests
 from horizon_server import horizon
-from members import Client, address
 from o_http import IMAGES, Cloud, openrc, same, wait
+
+from harness.dashboard import Client
 
 BATCH, PAGE = 100, 100
 admin, login, count = Cloud(sys.argv[1]), openrc(sys.argv[1]), int(sys.argv[2])
@@ -59,7 +60,7 @@ boot("App", "small", [{"uuid": network}])
 newest = f"/compute/v2.1/servers/detail?limit={PAGE}"
 wait("the servers", lambda: {server["status"] for server in admin.ok("GET", newest)["servers"]}, {"ACTIVE"})
 
-client = Client(address(admin), login["OS_USERNAME"], login["OS_PASSWORD"])
+client = Client(admin.address, login["OS_USERNAME"], login["OS_PASSWORD"])
 expected = [f"Web.{batch:02}-{n + 1}" for batch in range(min(10, count // BATCH - 1)) for n in range(BATCH)]
 forwards, last = pages("?q=web.0&sort=display_name&dir=desc", "next")
 same([name for page in forwards for name in page], sorted(expected, reverse=True))

@@ -5,11 +5,12 @@ import re
 import signal
 import subprocess
 
-from browser import TIMEOUT_MS, chromium
 from cluster import FOLDER, SCRATCH, check, loligo, send
 from glewlwyd import Provider
 from o_http import openrc
 from playwright.sync_api import expect
+
+from harness.browser import TIMEOUT_MS, chromium
 
 expect.set_options(timeout=TIMEOUT_MS)
 RC = openrc(FOLDER)

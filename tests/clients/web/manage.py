@@ -1,8 +1,9 @@
 """See manage.sh."""
 
-from browser import TIMEOUT_MS, chromium
 from cluster import ceph, check, loligo, printed_url
 from playwright.sync_api import expect
+
+from harness.browser import TIMEOUT_MS, chromium
 
 expect.set_options(timeout=TIMEOUT_MS)
 URL, IQN = printed_url(), "iqn.2025-01.org.example:one"

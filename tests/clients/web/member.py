@@ -9,10 +9,11 @@ import pathlib
 import re
 import sys
 
-from browser import DESK, PHONE, TIMEOUT_MS, Browser, chromium
-from members import PASSWORD, Client, add_member, address, links
 from o_http import IMAGES, Cloud, same, wait
 from playwright.sync_api import expect
+
+from harness.browser import DESK, PHONE, TIMEOUT_MS, Browser, chromium
+from harness.dashboard import PASSWORD, Client, add_member, links
 
 IS_LONG = bool(os.environ.get("LOLIGO_LONG"))
 # Markup, quotes, a template's braces and right-to-left text.
@@ -310,7 +311,7 @@ def delete_all(b: Browser, title: str, name: str) -> None:
 
 def main(folder: str, scratch: str, guest: str = "") -> None:
     admin = Cloud(folder)
-    host = address(admin)
+    host = admin.address
     projects = [add_member(admin, "alice", f"p {ODD}"), add_member(admin, "bob"), add_member(admin, "bob", "second")]
     public = {network["id"] for network in admin.ok("GET", "/network/v2.0/networks")["networks"]}
     public |= {image["id"] for image in admin.all("image")}

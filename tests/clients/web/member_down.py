@@ -9,8 +9,9 @@ import signal
 import subprocess
 import sys
 
-from members import Client
 from o_http import openrc, same, wait
+
+from harness.dashboard import Client
 
 FOLDER = pathlib.Path(sys.argv[1])
 os.environ["CEPH_CONF"] = str(FOLDER / "ceph.conf")

@@ -7,11 +7,12 @@ import re
 import subprocess
 import threading
 
-from browser import DESK, TIMEOUT_MS, chromium
 from cluster import FOLDER, LOLIGO, ODD, SCRATCH, ceph, loligo
-from members import Client, add_member
 from o_http import Cloud, openrc, same, wait
 from playwright.sync_api import expect
+
+from harness.browser import DESK, TIMEOUT_MS, chromium
+from harness.dashboard import Client, add_member
 
 expect.set_options(timeout=TIMEOUT_MS)
 admin = Cloud(FOLDER)

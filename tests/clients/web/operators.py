@@ -4,11 +4,12 @@ import json
 import os
 import signal
 
-from browser import TIMEOUT_MS, chromium
 from cluster import FOLDER, ODD, STORAGE_PAGES, ceph, check, loligo, printed_url, send
-from members import PASSWORD
 from o_http import Cloud, openrc, wait
 from playwright.sync_api import expect
+
+from harness.browser import TIMEOUT_MS, chromium
+from harness.dashboard import PASSWORD
 
 expect.set_options(timeout=TIMEOUT_MS)
 IS_LONG = bool(os.environ.get("LOLIGO_LONG"))

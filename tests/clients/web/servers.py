@@ -8,10 +8,11 @@ import pathlib
 import subprocess
 import sys
 
-from browser import DESK, TIMEOUT_MS, Browser, chromium
-from members import PASSWORD, add_member, address
 from o_http import Cloud, same
 from playwright.sync_api import Locator, expect
+
+from harness.browser import DESK, TIMEOUT_MS, Browser, chromium
+from harness.dashboard import PASSWORD, add_member
 
 FOLDER, SCRATCH = sys.argv[1:]
 PHONE = {"width": 390, "height": 844}
@@ -268,7 +269,7 @@ def names_a_root_volume_of_the_api(b: Browser) -> None:
 def main() -> None:
     project = add_member(admin, "alice")
     with chromium() as b:
-        b.page.goto(f"http://{address(admin)}/dashboard/")
+        b.page.goto(f"http://{admin.address}/dashboard/")
         b.submit({"User": "alice", "Password": PASSWORD})
         first_servers(b)
         network_cards(b)

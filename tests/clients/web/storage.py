@@ -6,10 +6,11 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from browser import TIMEOUT_MS, chromium
 from cluster import FOLDER, LOLIGO, ODD, SCRATCH, STORAGE_PAGES, ceph, check, loligo, printed_url, send
 from o_http import wait
 from playwright.sync_api import expect
+
+from harness.browser import TIMEOUT_MS, chromium
 
 expect.set_options(timeout=TIMEOUT_MS)
 URL = printed_url()

@@ -3,7 +3,7 @@
 
 # Sockets lie below this folder, so its path must be short.
 D=$(mktemp -d /tmp/api.XXXXXX)
-PYTHONPATH=$(cd "$(dirname "${BASH_SOURCE[0]}")" && echo "$PWD:$PWD/../..")
+PYTHONPATH=$(cd "$(dirname "${BASH_SOURCE[0]}")" && echo "$PWD:$PWD/../..")${PYTHONPATH:+:$PYTHONPATH}
 export PYTHONPATH
 
 # fake_cloud_up <OPTIONS: it goes with the script. Its logs are copied to $KEEP_LOGS, if that is set.

@@ -12,7 +12,8 @@ from lblab import API, BalancerLab, Server, connect, fetch
 from netlab import PATIENCE, TAG, inside, say, sh, wait
 from o_http import openrc, same
 from tlslab import DAY, NOW, SECRETS, Certificate, Client, Load, serve, serving, store, store_container, trusting
-from web.members import Client as WebPage
+
+from harness.dashboard import Client as WebPage
 
 LIMIT = 20 * PATIENCE
 

@@ -1,18 +1,30 @@
-"""Debian's Chromium on the web page. It collects the console's errors, and checks pages with axe-core."""
+"""Debian's Chromium on the web page. It collects the console's errors, and checks pages with axe-core.
+
+Playwright is imported only when a browser starts, so tests can be collected where it is not installed.
+"""
+
+from __future__ import annotations
 
 import contextlib
+import importlib.resources
 import os
-import pathlib
 import shutil
+import sys
+import sysconfig
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
-from axe_playwright_python import base as axe
-from playwright.sync_api import Locator, Page, expect, sync_playwright
+from harness.built import BROWSER_PYTHON
+from harness.wait import LIMIT_SECONDS
 
-AXE = (pathlib.Path(axe.__file__).parent / "axe.min.js").read_text()
+if TYPE_CHECKING:
+    from playwright.sync_api import Locator, Page
+
+PACKAGES = BROWSER_PYTHON.parents[1] / f"lib/python{sysconfig.get_python_version()}/site-packages"
 FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"]
-TIMEOUT_MS = 30_000 * int(os.environ.get("PATIENCE", "1"))
-DESK, PHONE = {"width": 1280, "height": 800}, {"width": 375, "height": 700}
+TIMEOUT_MS = LIMIT_SECONDS * 1000
+DESK = {"width": 1280, "height": 800}
+PHONE = {"width": 375, "height": 700}
 # Nothing if the page fits its window; else the widths, and the last elements that reach beyond it.
 TOO_WIDE = """document.documentElement.scrollWidth <= innerWidth ? null : [
     document.documentElement.scrollWidth, innerWidth,
@@ -24,7 +36,8 @@ class Browser:
     """One tab. Its methods do what a person does."""
 
     def __init__(self, page: Page) -> None:
-        self.page, self.errors = page, []
+        self.page = page
+        self.errors: list[str] = []
         page.set_default_timeout(TIMEOUT_MS)
         page.on("console", lambda m: self.errors.append(f"{m.location['url']}: {m.text}") if m.type == "error" else None)
         page.on("pageerror", lambda error: self.errors.append(str(error)))
@@ -60,16 +73,18 @@ class Browser:
 
     def sees(self, selector: str, text: str) -> None:
         """Waits for a text, without a reload."""
-        expect(self.page.locator(selector).filter(has_text=text).first).to_be_visible(timeout=TIMEOUT_MS)
+        self.page.locator(selector).filter(has_text=text).first.wait_for()
 
     def audit(self) -> None:
         """No serious violation of axe-core's rules, and nothing wider than the window."""
-        self.page.evaluate(AXE)
+        self.page.evaluate((importlib.resources.files("axe_playwright_python") / "axe.min.js").read_text())
         options = {"iframes": False, "preload": False, "resultTypes": ["violations"]}
         found = self.page.evaluate("options => axe.run(options).then(result => result.violations)", options)
         serious = [(v["id"], v["nodes"][0]["html"]) for v in found if v["impact"] in ("serious", "critical")]
-        assert not serious, f"FAILED: {self.page.url}: {serious}"
-        assert not (wide := self.page.evaluate(TOO_WIDE)), f"FAILED: {self.page.url} is too wide: {wide}"
+        assert not serious, f"{self.page.url}: {serious}"
+
+        too_wide = self.page.evaluate(TOO_WIDE)
+        assert not too_wide, f"{self.page.url} is too wide: {too_wide}"
 
     def shot(self, name: str) -> None:
         """Saves a screenshot, if SCREENSHOTS names a folder."""
@@ -80,6 +95,9 @@ class Browser:
 @contextlib.contextmanager
 def chromium(**options: bool) -> Iterator[Browser]:
     """It fails at the end if the console had an error."""
+    sys.path.append(str(PACKAGES))
+    from playwright.sync_api import sync_playwright
+
     with sync_playwright() as playwright:
         program = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
         browser = Browser(program.new_page(viewport=DESK, reduced_motion="reduce", locale="en-GB", **options))
@@ -88,4 +106,5 @@ def chromium(**options: bool) -> Iterator[Browser]:
         except Exception:
             print(browser.page.url, browser.errors, browser.page.locator("#page").inner_text(), sep="\n")
             raise
-        assert not browser.errors, f"FAILED: the browser's console has errors: {browser.errors}"
+
+        assert not browser.errors, f"the browser's console has errors: {browser.errors}"
