@@ -10,7 +10,9 @@ from pathlib import Path
 
 from o_http import IMAGES, same, wait
 from o_lib import cloud, get, ok, refused, say, until
-from storage import LOLIGO, Cluster, Volumes, has, run
+from storage import LOLIGO, Cluster, has, run
+
+from harness.volumes import Volumes
 
 # All commands of this process share the client that the first one makes.
 os.environ["OS_COMPUTE_API_VERSION"] = "2.79"

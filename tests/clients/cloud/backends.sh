@@ -15,5 +15,5 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 ip link set lo up
 ip address add "$HOST_ADDRESS/32" dev lo
 backends_up --fake-hypervisor --hosts 2 --members 3
-PYTHONPATH=$HERE/..:$HERE/support /usr/bin/python3 -B "$HERE/backends.py" "$D" "$STOCK" "$T"
+PYTHONPATH=$HERE/..:$HERE/support${PYTHONPATH:+:$PYTHONPATH} /usr/bin/python3 -B "$HERE/backends.py" "$D" "$STOCK" "$T"
 say ok

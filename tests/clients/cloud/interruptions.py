@@ -12,9 +12,12 @@ from pathlib import Path
 
 import rados
 import rbd
-from lockstep import Lockstep, kill, pid_of
 from o_http import IMAGES, Cloud, same, wait
-from storage import LOLIGO, Volumes, cloud_past_its_timeouts, decrypt, full_pool, has, run
+from storage import LOLIGO, has, run
+
+from harness.lockstep import Lockstep, pid_of
+from harness.process import kill
+from harness.volumes import Volumes, cloud_past_its_timeouts, decrypt, full_pool
 
 FOLDER = Path(sys.argv[1])
 WORK = Path(sys.argv[2])

@@ -7,7 +7,9 @@ import xml.etree.ElementTree as ET
 from pathlib import Path
 
 from o_http import IMAGES, Cloud, same, wait
-from storage import LOLIGO, Cluster, Volumes, has, run
+from storage import LOLIGO, Cluster, has, run
+
+from harness.volumes import Volumes
 
 D = Path(sys.argv[1])
 ceph = Cluster(f"{D}/ceph/ceph.conf")

@@ -19,5 +19,5 @@ clean_up() {
 trap clean_up EXIT
 unset CEPH_CONF
 "$LOLIGO" up --dir "$D/ceph" --osds 1 --osd-size 2G >/dev/null
-PYTHONPATH=$HERE/..:$HERE/support /usr/bin/python3 -B "$HERE/settings.py" "$D"
+PYTHONPATH=$HERE/..:$HERE/support${PYTHONPATH:+:$PYTHONPATH} /usr/bin/python3 -B "$HERE/settings.py" "$D"
 say ok

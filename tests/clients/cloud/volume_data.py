@@ -7,7 +7,9 @@ import sys
 import uuid
 
 from o_http import IMAGES, Cloud, same
-from storage import Cluster, Volumes, decrypt, run
+from storage import Cluster, run
+
+from harness.volumes import Volumes, decrypt
 
 FOLDER, WORK = map(pathlib.Path, sys.argv[1:])
 MIB, GIB, HEADER = 1 << 20, 1 << 30, 4 << 20

@@ -12,7 +12,7 @@ ceph osd pool create plain 4 --autoscale-mode off 2>/dev/null
 ceph auth get-or-create client.plain mon 'profile rbd' osd 'profile rbd pool=plain, profile rbd-read-only pool=images' >"$T/keyring"
 add_backend() { our cloud backend add plain --pool plain --user plain --keyring "$T/keyring" --dir "$D/cloud"; }
 expect_fail 0 "needs osd 'allow rx pool=images.data'" add_backend
-PYTHONPATH=$(dirname "$0")/..:$(dirname "$0")/../cloud/support python cloud.py "$D"
+PYTHONPATH=$(dirname "$0")/..:$(dirname "$0")/../cloud/support${PYTHONPATH:+:$PYTHONPATH} python cloud.py "$D"
 
 say "an image moves to a data pool, and is written meanwhile"
 head -c 9M /dev/urandom >"$T/disk"

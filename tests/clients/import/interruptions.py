@@ -7,9 +7,11 @@ from collections import Counter
 from contextlib import contextmanager
 from pathlib import Path
 
-from lockstep import Lockstep, kill, pause, paused
 from mock_site import LOLIGO, Site, Target
 from o_http import Cloud, same
+
+from harness.lockstep import Lockstep, pause, paused
+from harness.process import kill
 
 HOME = Path(sys.argv[1])
 # One request hands 200 units over, so this takes two.

@@ -8,10 +8,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import whole_buckets as buckets
-from lockstep import pid_of
 from o_http import same
 from stewards import LOLIGO, T, ceph, loligo, run, say, until
 from tenants import OWN, STORE, User, assert_has, blocked, largest_pack, save, set_up, write, write_noise
+
+from harness.lockstep import pid_of
 
 NEVER = ["--store", "near", "--when", "every 5000w"]
 KEY = ["--key-file", f"{T}/key"]

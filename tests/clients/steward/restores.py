@@ -18,10 +18,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import rados
-from lockstep import Lockstep, kill, pause, paused, pid_of
 from o_http import openrc
 from rbd import Image
 from stewards import LOLIGO, T, loligo, run, say, until
+
+from harness.lockstep import Lockstep, pause, paused, pid_of
+from harness.process import kill
 
 OWN = os.environ["OWN"]
 RC = openrc(OWN)

@@ -11,7 +11,8 @@ import rados
 import rbd
 from o_http import Cloud
 from stewards import LOLIGO, T, loligo, until
-from storage import Volumes
+
+from harness.volumes import Volumes
 
 OWN = Path(os.environ["OWN"])
 OLD = b"old." * 128

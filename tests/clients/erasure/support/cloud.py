@@ -5,7 +5,9 @@ import random
 import sys
 
 from o_http import Cloud, same, wait
-from storage import Cluster, Volumes
+from storage import Cluster
+
+from harness.volumes import Volumes
 
 FOLDER = pathlib.Path(sys.argv[1])
 DATA = random.Random(1).randbytes(5_000_001)

@@ -3,23 +3,28 @@
 The client and its server, such as a cluster's only OSD, never run at the same time. So the client cannot get further
 in one step than the answers that it has allow, however fast or loaded the machine is.
 A slice that is too short only costs another step.
+
+The loops here do without `harness.wait`, whose growing pauses would make hundreds of steps take minutes.
 """
 
 import os
 import signal
 import time
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from harness.process import is_running
+from harness.wait import LIMIT_SECONDS
+
 SLICE_SECONDS = 0.01
-LIMIT_SECONDS = 300 * int(os.environ.get("PATIENCE", "1"))
 
 
-def pid_of(folder, daemon):
+def pid_of(folder: str | Path, daemon: str) -> int:
     return int(Path(folder, "run", f"{daemon}.pid").read_text())
 
 
-def states(pid):
+def states(pid: int) -> set[str]:
     """The states of a process's threads, as `ps` names them."""
     found = set()
     with suppress(FileNotFoundError, ProcessLookupError):
@@ -29,25 +34,19 @@ def states(pid):
     return found - {"Z", "X"}
 
 
-def pause(pid):
+def pause(pid: int) -> None:
     os.kill(pid, signal.SIGSTOP)
     while states(pid) - {"T"}:
         time.sleep(0.001)
 
 
-def resume(pid):
+def resume(pid: int) -> None:
     with suppress(ProcessLookupError):
         os.kill(pid, signal.SIGCONT)
 
 
-def kill(pid):
-    os.kill(pid, signal.SIGKILL)
-    while states(pid):
-        time.sleep(0.001)
-
-
 @contextmanager
-def paused(pid):
+def paused(pid: int) -> Iterator[None]:
     pause(pid)
     try:
         yield
@@ -58,19 +57,19 @@ def paused(pid):
 class Lockstep:
     """Inside `with`, the client stands still except in `turn`."""
 
-    def __init__(self, server, client):
+    def __init__(self, server: int, client: int) -> None:
         self.server = server
         self.client = client
 
-    def __enter__(self):
+    def __enter__(self) -> "Lockstep":
         pause(self.client)
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         resume(self.client)
 
     @contextmanager
-    def turn(self):
+    def turn(self) -> Iterator[None]:
         """The client runs, and the server does not."""
         with paused(self.server):
             resume(self.client)
@@ -79,11 +78,11 @@ class Lockstep:
             finally:
                 pause(self.client)
 
-    def until(self, what, is_reached):
+    def until(self, what: str, is_reached: Callable[[], object]) -> None:
         """Takes steps, and calls `is_reached` after each."""
         end = time.monotonic() + LIMIT_SECONDS
         while not is_reached():
-            assert states(self.client), f"FAILED: the client has ended before {what}"
-            assert time.monotonic() < end, f"FAILED: still not: {what}"
+            assert is_running(self.client), f"the client has ended before {what}"
+            assert time.monotonic() < end, f"still not: {what}"
             with self.turn():
                 time.sleep(SLICE_SECONDS)
