@@ -6,6 +6,7 @@ import io
 import json
 import os
 import re
+import ssl
 import urllib.parse
 from collections.abc import Mapping
 from pathlib import Path
@@ -55,6 +56,15 @@ class Login:
 
         return Login(self.openrc | {"OS_USERNAME": name, "OS_PASSWORD": password, "OS_PROJECT_NAME": name})
 
+    def connect(self) -> http.client.HTTPConnection:
+        if "OS_CACERT" not in self.openrc:
+            return http.client.HTTPConnection(self.address, timeout=LIMIT_SECONDS)
+
+        tls = ssl.create_default_context(cafile=self.openrc["OS_CACERT"])
+        # The default of Python 3.13.
+        tls.verify_flags |= ssl.VERIFY_X509_STRICT
+        return http.client.HTTPSConnection(self.address, context=tls, timeout=LIMIT_SECONDS)
+
     def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> tuple[int, Any]:
         """The status and body of the answer. A dict is sent as JSON, and all else as a file."""
         is_json = body is None or isinstance(body, dict)
@@ -63,7 +73,7 @@ class Login:
         if isinstance(body, dict):
             body = json.dumps(body).encode()
 
-        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=LIMIT_SECONDS)) as connection:
+        with contextlib.closing(self.connect()) as connection:
             connection.request(method, path, body, head)
             answer = connection.getresponse()
             content = answer.read()

@@ -32,9 +32,9 @@ def read_exports(file: Path) -> dict[str, str]:
 class Cluster:
     """Nothing runs before `up`. Daemons have the names of their pid files, such as `osd.0` and `cloud`."""
 
-    def __init__(self) -> None:
+    def __init__(self, folder: Path | None = None) -> None:
         # Sockets lie below this folder, so its path must be short.
-        self.dir = Path(tempfile.mkdtemp(prefix="loligo.", dir="/tmp"))
+        self.dir = folder or Path(tempfile.mkdtemp(prefix="loligo.", dir="/tmp"))
         self.conf = self.dir / "ceph.conf"
         self.killed: set[str] = set()
 
@@ -44,6 +44,12 @@ class Cluster:
         printed = loligo("up --dir", self.dir, *flags, **options)
         self.killed.clear()
         return printed
+
+    def configure_cloud(self, options: str) -> None:
+        """Adds to `cloud.conf`, after the first `up`. The cloud reads that file when it starts."""
+        (self.dir / "cloud").mkdir(mode=0o700, exist_ok=True)
+        with open(self.dir / "cloud/cloud.conf", "a") as conf:
+            conf.write(f"\n{options}\n")
 
     def down(self) -> None:
         self.killed.update(self.daemons())

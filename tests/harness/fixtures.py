@@ -88,9 +88,22 @@ def own_cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[], Cluste
         cluster.remove()
 
 
+@pytest.fixture(scope="module")
+def module_cluster() -> Iterator[Cluster]:
+    """A cluster for the tests of one file, which is not up yet. CEPH_CONF does not lead to it."""
+    cluster = Cluster()
+    CLUSTERS.append(cluster)
+
+    yield cluster
+    CLUSTERS.remove(cluster)
+    cluster.remove()
+
+
 @pytest.fixture(scope="session")
 def shared_cloud(shared_cluster: Cluster) -> Login:
     """For fixtures that outlast a test. A test takes `cloud`."""
+    # Tests make users all the time.
+    shared_cluster.configure_cloud("[identity]\npassword_hash_rounds = 4")
     shared_cluster.up("--cloud --fake-hypervisor --fake-vcpus 256 --fake-memory 256G")
     return Login.administrator(shared_cluster.dir)
 
