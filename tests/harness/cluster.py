@@ -96,6 +96,12 @@ class Cluster:
         self.killed.update(daemons)
         process.kill(*map(self.pid, daemons), by=by)
 
+    def start(self, daemon: str, *flags: Word) -> None:
+        """Starts one monitor or OSD, without waiting for it to serve."""
+        kind, name = daemon.split(".")
+        loligo(kind, "-i", name, "-c", self.conf, *flags)
+        self.killed.discard(daemon)
+
     def crashed(self) -> list[str]:
         """The daemons that have ended although the test did not kill them."""
         expected = [daemon for daemon in self.daemons() if daemon not in self.killed]
@@ -106,6 +112,13 @@ class Cluster:
             return any(info["osd"] == osd and not info["up"] for info in self.query("osd dump")["osds"])
 
         wait_until(f"osd.{osd} to be marked down", is_down)
+
+    def wait_until_active(self, *osds: str) -> None:
+        def is_active(osd: str) -> bool:
+            status = process.attempt(LOLIGO, "ceph", "-c", self.conf, "daemon", self.dir / "run" / f"{osd}.asok", "status")
+            return status.returncode == 0 and json.loads(status.stdout)["state"] == "active"
+
+        wait_until(f"the boot of {osds}", lambda: all(map(is_active, osds)))
 
     def wait_until_clean(self) -> None:
         wait_for("clean PGs", self._unclean, [])
