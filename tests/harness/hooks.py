@@ -14,6 +14,8 @@ from harness.cluster import Cluster
 
 # The clusters that exist now.
 CLUSTERS: list[Cluster] = []
+# The folders of the network labs that exist now.
+LAB_FOLDERS: list[Path] = []
 
 LOG_LINES = 25
 
@@ -28,6 +30,7 @@ ENVIRONMENT = {
     "LOLIGO_ISOLATED": "1",
     # Only `up --steward` starts a steward.
     "LOLIGO_NO_STEWARD": "1",
+    "LOLIGO_COUNT_HEAP": "1",
     "PYTHONDONTWRITEBYTECODE": "1",
     # No client looks for keys anywhere but in its environment.
     "AWS_EC2_METADATA_DISABLED": "true",
@@ -81,6 +84,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         return
 
     logs = [log for cluster in CLUSTERS for log in sorted(cluster.dir.glob("log/*.log"))]
+    logs += [log for folder in LAB_FOLDERS for log in sorted(folder.glob("*/*.log"))]
     if folder := getattr(item, "funcargs", {}).get("tmp_path"):
         logs += sorted([*folder.glob("*.log"), *folder.glob("*/*.log")])
 

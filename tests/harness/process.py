@@ -5,10 +5,12 @@ A command's first argument is split at spaces if it is a string. All others are 
     run("rados -p", pool, "put", name, path)
 """
 
+import contextlib
 import os
 import re
 import signal
 import subprocess
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -84,6 +86,16 @@ def kill(*pids: int, by: signal.Signals = signal.SIGKILL) -> None:
         os.kill(pid, by)
 
     wait_until(f"the end of the processes {pids}", lambda: not any(map(is_running, pids)))
+
+
+def live_bytes(pid: int) -> int:
+    """What one of our processes has allocated and not freed. It must have LOLIGO_COUNT_HEAP in its environment."""
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            if descriptor.readlink().name.startswith("memfd:loligo-heap"):
+                return int.from_bytes(descriptor.read_bytes()[:8], sys.byteorder, signed=True)
+
+    raise LookupError(f"process {pid} does not count its heap")
 
 
 class Background:

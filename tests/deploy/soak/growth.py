@@ -1,23 +1,38 @@
-"""Whether daemons grow: their memory, descriptors and threads, by quarters of the run."""
+"""Whether daemons grow: their live bytes, descriptors and threads, by quarters of the run."""
 
+import math
 import statistics
 import threading
 import time
 from collections import defaultdict
 from pathlib import Path
 
+from harness.process import live_bytes
+
 # A figure may exceed the earlier one by a tenth, and by this much.
-SLACK = {"MiB": 8, "descriptors": 16, "threads": 4}
+# Resident memory is only printed: it depends on huge pages, and on what the allocator keeps.
+SLACK = {"live MiB": 8, "descriptors": 16, "threads": 4, "resident MiB": math.inf}
+
+
+def count_heaps(host):
+    """From their next start on, the host's daemons count their live bytes."""
+    host("""mkdir -p /etc/systemd/system.conf.d
+        printf '[Manager]\\nDefaultEnvironment=LOLIGO_COUNT_HEAP=1\\n' >/etc/systemd/system.conf.d/heap.conf
+        sync; systemctl set-environment LOLIGO_COUNT_HEAP=1""")
 
 
 def measure(process):
-    """The kind of a daemon, and its figures. Memory leaves out mapped files, which the kernel takes back."""
+    """The kind of a daemon, and its figures."""
     if (process / "exe").readlink().name != "loligo":
         return None
     status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
     unit = (process / "cgroup").read_text().split(".service")[0].rsplit("/", 1)[-1].split("@")[0]
-    figures = int(status["RssAnon"].split()[0]) / 1024, len(list((process / "fd").iterdir())), int(status["Threads"])
-    return (unit, figures) if unit.startswith(("ceph-", "loligo-")) and "lab" not in unit else None
+    if not unit.startswith(("ceph-", "loligo-")) or "lab" in unit:
+        return None
+
+    descriptors = len(list((process / "fd").iterdir()))
+    resident_mib = int(status["RssAnon"].split()[0]) / 1024
+    return unit, (live_bytes(int(process.name)) / 2**20, descriptors, int(status["Threads"]), resident_mib)
 
 
 class Growth(threading.Thread):
@@ -34,7 +49,7 @@ class Growth(threading.Thread):
             for process in Path("/proc").glob("[0-9]*"):
                 try:
                     unit, figures = measure(process) or (None, ())
-                except (OSError, KeyError):
+                except (OSError, LookupError):
                     continue
                 for name, figure in zip(SLACK, figures, strict=False):
                     largest[unit, name] = max(largest[unit, name], figure)

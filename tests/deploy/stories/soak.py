@@ -15,7 +15,7 @@ from cloudlab import STORAGE_HOSTS, Cloud
 from emulator import track_all_writes
 from lab import WORK, Disk, sh, until, write
 from soak import faults, loads, logs, pg_logs
-from soak.growth import Growth
+from soak.growth import Growth, count_heaps
 from storagelab import healthy
 from stories import fire_drill
 from stories.balancers import API, open_subnet
@@ -23,7 +23,7 @@ from stories.balancers import API, open_subnet
 fetch = fire_drill.fetch
 DOWNLOADS = ["nfs-ganesha", "nfs-ganesha-ceph"]
 NFS_ADDRESS = "10.77.0.101"
-SEED, SECONDS = int(os.environ.get("SOAK_SEED", 1)), 60 * int(os.environ.get("SOAK_MINUTES", 10))
+SEED, SECONDS = int(os.environ.get("SOAK_SEED", 1)), 60 * int(os.environ.get("SOAK_MINUTES", 20))
 SCHEDULE = """
 [schedules.often]
 job = "backup"
@@ -171,6 +171,8 @@ def soak(site):
         load.start()
     await_recovery(site, running)
 
+    for host in site.hosts.values():
+        count_heaps(host)
     site.upgrade()
     running.append(loads.Share(NFS_ADDRESS))
     running[-1].start()
