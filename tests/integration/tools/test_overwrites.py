@@ -1,0 +1,135 @@
+"""A command that fails or is killed halfway leaves whole what it was to replace."""
+
+import os
+import stat
+from pathlib import Path
+
+import pytest
+
+from harness.built import LOLIGO
+from harness.cluster import loligo, loligo_refuses
+from harness.process import kill, refused, run, run_bytes
+from harness.wait import wait_until
+
+OLD = os.urandom(6 << 20)
+NEW = os.urandom(6 << 20)
+
+
+def put(pool, data):
+    Path("source").write_bytes(data)
+    loligo("rados -p", pool, "put", "object", "source")
+
+
+def get(pool):
+    return run_bytes("rados -p", pool, "get", "object", "-")
+
+
+def mode(file):
+    return stat.S_IMODE(os.stat(file).st_mode)
+
+
+@pytest.fixture
+def export(pool):
+    """An export of the pool, whose one object has OLD and a key."""
+    put(pool, OLD)
+    loligo("rados -p", pool, "setomapval", "object", "key", "old")
+    loligo("rados -p", pool, "export", "export")
+    return Path("export")
+
+
+@pytest.fixture
+def paused(cluster, export):
+    cluster.ceph("osd pause")
+    yield
+    cluster.ceph("osd unpause")
+
+
+@pytest.fixture
+def usual_umask():
+    former = os.umask(0o022)
+    yield
+    os.umask(former)
+
+
+def test_only_a_command_that_succeeds_replaces_its_output_file(pool):
+    file = Path("file")
+    file.write_text("precious")
+
+    loligo_refuses(1, "No such file", "rados -p", pool, "get", "absent", file)
+    loligo_refuses(2, "ENOENT", "ceph auth get client.absent -o", file)
+    assert file.read_text() == "precious"
+
+    loligo("ceph fsid -o", file)
+    assert file.read_text().strip() == run("ceph fsid").strip()
+
+
+def test_only_its_owner_can_read_a_new_file_with_secrets(cluster, usual_umask):
+    loligo("ceph auth get client.admin -o keyring")
+    loligo("ceph config-key dump -o keys")
+    loligo("ceph config generate-minimal-conf -o conf")
+    assert mode("keyring") == 0o600
+    assert mode("keys") == 0o600
+    assert mode("conf") == 0o644
+
+    os.chmod("keyring", 0o640)
+    loligo("ceph auth get-key client.admin -o keyring")
+    assert mode("keyring") == 0o640
+
+
+@pytest.mark.parametrize("command", ["export", "ls --output"])
+def test_a_killed_command_leaves_the_former_file(pool, export, paused, background, command):
+    before = export.read_bytes()
+
+    writer = background.start("writer", LOLIGO, "rados", "-p", pool, *command.split(), export)
+    wait_until("the partial file", lambda: list(Path().glob(f".loligo-partial-{writer.pid}-*")))
+    kill(writer.pid)
+    assert export.read_bytes() == before
+
+
+def test_an_import_replaces_all_of_an_object_or_nothing(pool, export):
+    put(pool, NEW)
+    loligo("rados -p", pool, "setomapval", "object", "other", "new")
+
+    Path("cut").write_bytes(export.read_bytes()[: 5 << 20])
+    loligo_refuses(1, "Unexpected EOF", "rados -p", pool, "import", "cut")
+    assert get(pool) == NEW
+
+    loligo("rados -p", pool, "import", export)
+    assert get(pool) == OLD
+    assert run("rados -p", pool, "listomapkeys", "object").split() == ["key"]
+
+
+def test_an_imported_object_of_several_requests_arrives_whole(pool):
+    large = os.urandom(30 << 20)
+    put(pool, large)
+    loligo("rados -p", pool, "export", "export")
+    loligo("rados -p", pool, "rm", "object")
+
+    loligo("rados -p", pool, "import", "--no-overwrite", "export")
+    assert get(pool) == large
+
+
+@pytest.fixture
+def image(pool):
+    """It has the bytes of the file `small`."""
+    Path("small").write_bytes(OLD[: 100 << 10])
+    loligo("rbd import --no-progress small", f"{pool}/image")
+    return f"{pool}/image"
+
+
+def test_a_failed_export_of_an_image_leaves_no_file(image):
+    without_space = ["bash -c", "trap '' XFSZ; ulimit -f 64; exec \"$@\"", "bash"]
+    refused(27, "too large", *without_space, LOLIGO, "rbd", "export", "--no-progress", image, "exported")
+    assert not Path("exported").exists()
+
+
+def test_images_and_diffs_are_read_from_pipes_that_have_a_name(pool, image):
+    piped = f"{pool}/piped"
+    data = NEW[: 10 << 10]
+    loligo("rbd import --no-progress /dev/fd/0", piped, stdin=data)
+    assert run_bytes(LOLIGO, "rbd", "export", "--no-progress", piped, "-") == data
+
+    diff = run_bytes(LOLIGO, "rbd", "export-diff", "--no-progress", image, "-")
+    loligo("rbd import-diff --no-progress /dev/fd/0", piped, stdin=diff)
+    loligo("rbd export --no-progress", piped, "exported")
+    assert Path("exported").read_bytes() == Path("small").read_bytes()
