@@ -1,5 +1,4 @@
-#!/usr/bin/python3
-"""Checks that a program has the commands and flags of each release: commands.py PROGRAM.
+"""Finds the commands and flags of a program, for `record.py` and for `test_released_interfaces.py`.
 
 A line of `commands.txt` is `COMMAND: WORD...`, where the words are flags, parameters or subcommands. Recording and
 checking ask a program in the same way: by the help that it generates from its tables, by the command descriptions of
@@ -11,7 +10,6 @@ import os
 import re
 import socket
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -169,34 +167,3 @@ def record(path: Path, sources: dict[str, dict[str, str]]) -> list[str]:
         for command, words in candidates(program, commands, sources).items():
             commands.setdefault(command, set()).update(word for word in words if program.accepts(command, word))
     return [" ".join([f"{command}:", *sorted(words)]) for command, words in sorted(commands.items())]
-
-
-def main() -> None:
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    released: Commands = {}
-    for file in Path(__file__).parent.glob("*/commands.txt"):
-        for line in file.read_text().splitlines():
-            command, _, words = line.partition(":")
-            released.setdefault(command, set()).update(words.split())
-    if not released:
-        sys.exit("no release has a list of commands")
-    lost = []
-    with started(Path(sys.argv[1])) as program:
-        # A probe that knows no refusal, because the refusal's words have changed, would pass everything.
-        for command in [LINKS, *DAEMONS, "loligo rados", "loligo rbd", "loligo deploy"]:
-            if program.accepts(command, "--never-a-flag"):
-                sys.exit(f"{command}: the probe takes an unknown word for a known one")
-        listed = {command: set() for command in [LINKS, *HAND_PARSED]} | program.listed()
-        for command, words in sorted(released.items()):
-            if command not in listed:
-                lost.append(command)
-                continue
-            lost += [f"{command}: {w}" for w in sorted(words - listed[command]) if not program.accepts(command, w)]
-    if lost:
-        sys.exit("a release has these, and this program does not:\n" + "\n".join(lost))
-    print(f"{len(released)} commands with {sum(map(len, released.values()))} words are there")
-
-
-if __name__ == "__main__":
-    main()

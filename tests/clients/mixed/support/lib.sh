@@ -3,8 +3,10 @@
 
 SUPPORT=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 RECORDS=${RECORDS:-$SUPPORT/../../../releases}
+# For the harness: the recorders of releases run without xtask.
+export PYTHONPATH=$SUPPORT/../../..${PYTHONPATH:+:$PYTHONPATH}
 
-python() { PYTHONPATH="$SUPPORT/../.." /usr/bin/python3 -B "$SUPPORT/$1" "${@:2}"; }
+python() { PYTHONPATH="$SUPPORT/../..:$PYTHONPATH" /usr/bin/python3 -B "$SUPPORT/$1" "${@:2}"; }
 
 # soon WHAT COMMAND...: waits until the command succeeds.
 soon() {

@@ -19,8 +19,9 @@ from pathlib import Path
 import cephfs
 import rados
 from contents import differences, digest, pattern, show_object
-from iscsi.support.initiator import GOOD, Session
 from o_http import same, wait
+
+from harness.iscsi_initiator import GOOD, Session
 
 IQN, SECRET = "iqn.2025-01.test:saved", "twelve.bytes"
 REGISTER, RESERVE, WRITE_EXCLUSIVE = 0, 1, 1
