@@ -14,12 +14,14 @@ import time
 from pathlib import Path
 from statistics import median
 
-from lblab import API, BalancerLab, background, connect, who
-from netlab import inside, new_socket, sh, wait
+from harness.balancer_lab import API, BalancerLab, connect, who
+from harness.network_lab import in_thread, inside, make_wire, new_socket, sh
+from harness.wait import LIMIT_SECONDS, wait_for
 
 SECONDS, ROUNDS, MANY = 2, 5, 200
 T = Path(sys.argv[1])
 
+make_wire()
 lab = BalancerLab(str(T))
 lab.add_host(1)
 lab.start("h1")
@@ -47,7 +49,7 @@ def send(listener):
 
     threading.excepthook = lambda _: None
     while True:
-        background(stream, listener.accept()[0])
+        in_thread(stream, listener.accept()[0])
 
 
 def mib_per_s(address):
@@ -67,6 +69,17 @@ def connections_per_s(address):
     return float(re.search(r"Requests/sec:\s*([\d.]+)", output)[1])
 
 
+def active(balancer):
+    """It asks more often than the lab does, since this wait is measured."""
+    end = time.monotonic() + LIMIT_SECONDS
+    while (shown := lab.show(balancer))["provisioning_status"] != "ACTIVE":
+        assert shown["provisioning_status"] != "ERROR", shown
+        assert time.monotonic() < end, shown
+        time.sleep(0.005)
+
+    return shown
+
+
 def create(**listener):
     """A balancer that answers, and the milliseconds until it was ACTIVE."""
     monitor = {"type": "TCP", "delay": 5, "timeout": 3, "max_retries": 1}
@@ -76,7 +89,7 @@ def create(**listener):
         return {"protocol": "TCP", "protocol_port": port, "default_pool": pool | more} | listener
 
     began = time.monotonic()
-    made = lab.active(lab.create("loadbalancer", vip_subnet_id=subnet["id"], listeners=[one(80, healthmonitor=monitor), one(81)]))
+    made = active(lab.create("loadbalancer", vip_subnet_id=subnet["id"], listeners=[one(80, healthmonitor=monitor), one(81)]))
     took = (time.monotonic() - began) * 1000
     assert who("client", made["vip_address"], 80) == "member"
     return made, took
@@ -85,7 +98,7 @@ def create(**listener):
 def change_ms(balancer, limit):
     began = time.monotonic()
     lab.api("PUT", f"listeners/{balancer['listeners'][0]['id']}", {"listener": {"connection_limit": limit}})
-    lab.active(balancer)
+    active(balancer)
     return (time.monotonic() - began) * 1000
 
 
@@ -105,7 +118,7 @@ haproxy("peer", "\n".join(f"listen port{port}\nbind :{port}\nserver member {ips[
 source = new_socket("member", socket.SOCK_STREAM, 81)
 source.settimeout(None)
 source.listen()
-background(send, source)
+in_thread(send, source)
 
 before = memory_kib()
 made = [create() for _ in range(20)]
@@ -126,7 +139,7 @@ time.sleep(10)
 figure(f"CPU of the idle agent at {MANY}, %", (agent_seconds() - idle) * 10)
 for balancer, _ in made:
     lab.api("DELETE", f"loadbalancers/{balancer['id']}?cascade=true")
-wait("the last balancer", lambda: "balancer" in sh("wire", "ls /run/netns"), False)
+wait_for("the last balancer", lambda: "balancer" in sh("wire", "ls /run/netns"), False)
 
 proxied, took = create(timeout_client_data=60_000)
 figure("until ACTIVE with HAProxy, ms", took)

@@ -14,7 +14,8 @@ import pytest
 
 from harness.cloud import Login
 from harness.cluster import Cluster
-from harness.hooks import CLUSTERS
+from harness.hooks import CLUSTERS, LAB_FOLDERS
+from harness.network_lab import temporary_wire
 from harness.process import Background
 
 
@@ -97,6 +98,18 @@ def module_cluster() -> Iterator[Cluster]:
     yield cluster
     CLUSTERS.remove(cluster)
     cluster.remove()
+
+
+def _wire() -> Iterator[Path]:
+    """A network of its own for a test or a file, and the folder for a `network_lab.Lab`. No cluster is in reach of it."""
+    with temporary_wire() as folder:
+        LAB_FOLDERS.append(folder)
+        yield folder
+        LAB_FOLDERS.remove(folder)
+
+
+wire = pytest.fixture(_wire, name="wire")
+module_wire = pytest.fixture(_wire, name="module_wire", scope="module")
 
 
 @pytest.fixture(scope="session")

@@ -14,8 +14,11 @@ import sys
 import threading
 import time
 
-from netlab import IS_SHORT, LOLIGO, PATIENCE, inside, make_wire, plug, say, sh
+from lab_script import PATIENCE, say
 from o_http import Cloud, openrc, same, wait
+
+from harness.built import IS_LONG, LOLIGO
+from harness.network_lab import inside, make_wire, plug, sh
 
 T = sys.argv[1]
 SHARED = "192.0.2.100"
@@ -164,7 +167,7 @@ network = cloud.ok("POST", "/network/v2.0/networks", {"network": {}})["network"]
 host_follows()
 
 load = Load()
-for fault in ["power"] if IS_SHORT else ["power", "freeze", "kill"] * 4:
+for fault in ["power", "freeze", "kill"] * 4 if IS_LONG else ["power"]:
     load.goes_on()
     began = time.monotonic()
     if fault == "power":
@@ -214,7 +217,7 @@ kill("d")
 operate("d", "recover", fails="answers at")
 for name in stay:
     kill(name)
-if not IS_SHORT:
+if IS_LONG:
     start("d")
     wait("the roles", lambda: set(roles("d").values()), {"unknown"})
     same(ask(ADDRESS["d"], "GET")[0], 503)

@@ -8,5 +8,6 @@
 
 # Its mounts, namespaces and processes end with it.
 mkdir -p /run/netns
-PATIENCE=$PATIENCE unshare --net --mount --pid --fork --kill-child --mount-proc \
+PYTHONPATH=$(dirname "$0")/..${PYTHONPATH:+:$PYTHONPATH} PATIENCE=$PATIENCE \
+  unshare --net --mount --pid --fork --kill-child --mount-proc \
   /usr/bin/python3 -B "$(dirname "$0")/members.py" "$T" || { tail -n 12 "$T"/*/*.log; exit 1; }

@@ -7,7 +7,10 @@ import time
 from pathlib import Path
 from socket import SOCK_DGRAM, SOCK_STREAM
 
-from netlab import PATIENCE, Lab, new_socket, say, sh, tap, wait
+from lab_script import PATIENCE, say
+from o_http import wait
+
+from harness.network_lab import Lab, make_wire, new_socket, sh, tap
 
 T = Path(sys.argv[1])
 API = "/network/v2.0"
@@ -18,6 +21,7 @@ DHCLIENT = shutil.copy(shutil.which("dhclient"), T)
 (T / "script").chmod(0o755)
 (T / "conf").write_text("also request bootfile-name, tftp-server-name, dhcp6.bootfile-url;\n")
 
+make_wire()
 lab = Lab(str(T))
 lab.add_host(1, "--bridge", "public:br-ext")
 lab.add_host(2)

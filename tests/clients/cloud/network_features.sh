@@ -6,5 +6,6 @@
 . "$(dirname "$0")/../lib.sh"
 
 command -v dhclient >/dev/null || die "isc-dhcp-client is not installed"
-unshare --net --pid --kill-child --mount-proc /usr/bin/python3 -B "$(dirname "$0")/network_features.py" "$T" ||
+PYTHONPATH=$(dirname "$0")/..${PYTHONPATH:+:$PYTHONPATH} \
+  unshare --net --pid --kill-child --mount-proc /usr/bin/python3 -B "$(dirname "$0")/network_features.py" "$T" ||
   die "$(tail -n 20 "$T"/h*/agent.log)"

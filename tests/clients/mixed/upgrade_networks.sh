@@ -8,5 +8,5 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/lib.sh
 . "$HERE/../lib.sh"
 
-PYTHONPATH=$HERE/../cloud:$HERE/../cloud/balancers:$HERE/.. unshare --net --pid --kill-child --mount-proc \
+PYTHONPATH=$HERE/../cloud:$HERE/..${PYTHONPATH:+:$PYTHONPATH} unshare --net --pid --kill-child --mount-proc \
   /usr/bin/python3 -B "$HERE/support/guest_traffic.py" "$T" || die "$(tail -n 20 "$T"/h*/agent.log)"

@@ -73,7 +73,7 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
     fs::create_dir_all(&dir)?;
     let mut command = isolated(&script);
     command.arg(&dir);
-    command.env("LOLIGO", loligo).env("PYTHONPATH", "tests/clients/cloud:tests/clients/cloud/balancers");
+    command.env("LOLIGO", loligo).env("PYTHONPATH", "tests");
     if WITH_CLIENT_LIB.contains(&name) {
         command.env("CLIENT_LIB", client_lib::build(profile)?);
     }

@@ -3,14 +3,17 @@
 import sys
 from socket import SOCK_DGRAM
 
-from lblab import BalancerLab
-from netlab import PATIENCE, new_socket, say, sh, wait
-from o_http import same
+from lab_script import PATIENCE, say
+from o_http import same, wait
+
+from harness.balancer_lab import BalancerLab
+from harness.network_lab import make_wire, new_socket, sh
 
 VXLAN_PORT, OTHER_PORT = 4789, 4790
 OTHER_HOST, NO_HOST = "198.51.100.2", "198.51.100.254"
 LIMIT = 20 * PATIENCE
 
+make_wire()
 lab = BalancerLab(sys.argv[1])
 bridges = ["--bridge", "public:br-ext", "--bridge", "plain:card", "--bridge", "trunk:enslaved"]
 lab.add_host(1, *bridges, "--nat-bridge", "br-ext:203.0.113.0/24")

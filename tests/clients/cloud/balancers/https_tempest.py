@@ -12,11 +12,12 @@ import tempfile
 import warnings
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from lblab import BalancerLab
-from netlab import inside, sh
-from suite import Group, judge
 from tempestlab import configure, discover
-from tlslab import serve, serving
+
+from harness.balancer_lab import BalancerLab
+from harness.balancer_tls import serve, serving
+from harness.network_lab import inside, make_wire, sh
+from harness.suite import Group, judge
 
 OCTAVIA, BARBICAN = "octavia_tempest_plugin.tests.barbican_scenario.v2", "barbican_tempest_plugin.tests.api"
 
@@ -24,6 +25,7 @@ warnings.simplefilter("ignore")
 # Else eventlet is the first to import it, and gives it an `ssl` of its own.
 importlib.import_module("httpx")
 folder, chosen = pathlib.Path(sys.argv[1]), "".join(sys.argv[2:])
+make_wire()
 lab = BalancerLab(str(folder))
 lab.add_host(1, "--bridge", "public:br-ext")
 sh("h1", "ip link add br-ext address 02:00:00:00:00:01 type bridge; ip link set br-ext up")

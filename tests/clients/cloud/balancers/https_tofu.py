@@ -9,12 +9,15 @@ import subprocess
 import sys
 from pathlib import Path
 
-from lblab import BalancerLab, Server
-from netlab import say
+from lab_script import say
 from o_http import openrc, same
-from tlslab import SECRETS, Certificate, Client, Load, trusting
+
+from harness.balancer_lab import BalancerLab, Server
+from harness.balancer_tls import SECRETS, Certificate, Client, Load, trusting
+from harness.network_lab import make_wire
 
 folder, tools = Path(sys.argv[1]), Path(sys.argv[2])
+make_wire()
 lab = BalancerLab(str(folder))
 lab.add_host(1)
 lab.start("h1")

@@ -5,6 +5,6 @@
 in_lab() {
   local here
   here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-  PYTHONPATH=$here/..:$here/../api:$here/../..${PYTHONPATH:+:$PYTHONPATH} unshare --net --pid --kill-child --mount-proc \
+  PYTHONPATH=$here/..:$here/../..${PYTHONPATH:+:$PYTHONPATH} unshare --net --pid --kill-child --mount-proc \
     /usr/bin/python3 -B "$here/$1" "$T" "${@:2}" || die "$(find "$T" -name agent.log -exec tail -n 20 {} +)"
 }

@@ -9,9 +9,11 @@ import pathlib
 import sys
 import warnings
 
-from lblab import BalancerLab
-from suite import Group, judge
 from tempestlab import configure, discover
+
+from harness.balancer_lab import BalancerLab
+from harness.network_lab import make_wire
+from harness.suite import Group, judge
 
 PACKAGE = "octavia_tempest_plugin.tests.api.v2"
 # The least passes of each module, by the IP version.
@@ -25,6 +27,7 @@ warnings.simplefilter("ignore")
 folder, version, chosen = pathlib.Path(sys.argv[1], sys.argv[2]), int(sys.argv[2]), "".join(sys.argv[3:])
 folder.mkdir()
 pattern = chosen or ("" if version == 4 else r"ipv6|\.test_listener\.")
+make_wire()
 lab = BalancerLab(str(folder))
 lab.add_host(1)
 lab.start("h1")

@@ -10,7 +10,8 @@ import types
 import unittest
 
 from o_http import openrc
-from suite import flatten, name_of
+
+from harness.suite import flatten, name_of
 
 
 def configure(folder: pathlib.Path, has_ipv6: bool, more: dict[str, dict]) -> None:

@@ -12,9 +12,12 @@ import time
 from pathlib import Path
 from socket import SOCK_DGRAM, SOCK_STREAM
 
-from lblab import BalancerLab, background, connect
-from netlab import LOLIGO, PATIENCE, TAG, new_socket, say, sh, tap
+from lab_script import PATIENCE, say
 from o_http import same, wait
+
+from harness.balancer_lab import BalancerLab, connect
+from harness.built import LOLIGO
+from harness.network_lab import TAG, in_thread, make_wire, new_socket, sh, tap
 
 RELEASED = os.environ["RELEASED"]
 HOSTS = ["h1", "h2"]
@@ -51,7 +54,7 @@ def serve_echo(listener):
             connection.sendall(data)
 
     while True:
-        background(echo, listener.accept()[0])
+        in_thread(echo, listener.accept()[0])
 
 
 def arrives(sender, to, receiver):
@@ -73,7 +76,7 @@ class Stream:
         self.lines = 0
         self.longest_pause = 0.0
         self.failure = None
-        background(self.run)
+        in_thread(self.run)
 
     def run(self):
         replies = self.connection.makefile("rb")
@@ -102,7 +105,7 @@ class Forbidden:
         self.receiver = receiver
         self.receiver.setblocking(False)
         self.sent = 0
-        background(self.run, sender, to)
+        in_thread(self.run, sender, to)
 
     def run(self, sender, to):
         while True:
@@ -194,6 +197,7 @@ def check_tables():
 
 
 say("a cloud and two agents of the release")
+make_wire()
 lab = BalancerLab(sys.argv[1], RELEASED)
 lab.add_host(1, "--bridge", "public:br-ext")
 lab.add_host(2)
@@ -215,9 +219,9 @@ floating = lab.make("floatingip", floating_network_id=public, port_id=servers[1]
 for server in servers:
     for protocol, number in [("tcp", ECHO_PORT), ("tcp", IDLE_PORT), ("udp", OPEN_PORT)]:
         allow(server, protocol, number)
-    background(serve_echo, listen(server["name"], ECHO_PORT))
+    in_thread(serve_echo, listen(server["name"], ECHO_PORT))
     check_new_rule(server)
-background(serve_echo, listen("h1", ECHO_PORT))
+in_thread(serve_echo, listen("h1", ECHO_PORT))
 wait("the floating address", lambda: floating in sh("wire", f"ip -n {TAG}h1-router-{router['id']} address || :"), True)
 
 streams = [Stream("client", address) for server in servers for address in server["ips"]]

@@ -1,4 +1,4 @@
-"""Certificates, secrets and clients of TLS for the labs of load balancers."""
+"""Certificates, secrets and clients of TLS for `balancer_lab`."""
 
 import base64
 import contextlib
@@ -6,19 +6,22 @@ import datetime
 import http.client
 import socket
 import ssl
-import subprocess
 import tempfile
 import threading
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from lblab import background, connect
-from netlab import PATIENCE, Lab, new_socket, wait
+
+from harness.balancer_lab import connect, serve_tcp
+from harness.network_lab import Lab
+from harness.process import run_bytes
+from harness.wait import wait_until
 
 SECRETS = "/key-manager/v1/secrets"
 NOW = datetime.datetime.now(datetime.UTC)
@@ -26,19 +29,22 @@ DAY = datetime.timedelta(days=1)
 
 
 class Certificate:
-    """One with its key. Without an issuer it is a root."""
+    """One with its key, valid from `age` days ago for `days` from today. Without an issuer it is a root."""
 
     def __init__(
-        self, name: str, issuer: "Certificate | None" = None, key=None, days: int = 90, is_ca: bool = False, age: int = 9
-    ):
+        self, name: str, issuer: "Certificate | None" = None, key: Any = None, days: int = 90, is_ca: bool = False, age: int = 9
+    ) -> None:
         self.key = key or ec.generate_private_key(ec.SECP256R1())
         self.subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
-        self.serial, signer = x509.random_serial_number(), issuer or self
+        self.serial = x509.random_serial_number()
+
+        signer = issuer or self
         new = x509.CertificateBuilder(
             signer.subject, self.subject, self.key.public_key(), self.serial, NOW - age * DAY, NOW + days * DAY
         )
         is_ca = is_ca or not issuer
         purpose = x509.BasicConstraints(True, None) if is_ca else x509.SubjectAlternativeName([x509.DNSName(name)])
+
         self.pem = new.add_extension(purpose, is_ca).sign(signer.key, hashes.SHA256()).public_bytes(Encoding.PEM)
         self.key_pem = self.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         self.issuers = issuer.pem + issuer.issuers if issuer else b""
@@ -52,7 +58,7 @@ class Certificate:
     def pkcs12(self, *flags: str) -> bytes:
         """As OpenSSL writes it."""
         with self.file() as path:
-            return subprocess.check_output(["openssl", "pkcs12", "-export", "-in", path, "-passout", "pass:", *flags])
+            return run_bytes("openssl pkcs12 -export -passout pass: -in", path, *flags)
 
     def revoke(self, other: "Certificate") -> bytes:
         entry = x509.RevokedCertificateBuilder(other.serial, NOW - DAY).build()
@@ -87,7 +93,9 @@ class Client(http.client.HTTPConnection):
 
     def __init__(self, space: str, address: str, port: int, name: str, context: ssl.SSLContext) -> None:
         super().__init__(name, port)
-        self.space, self.address, self.context = space, address, context
+        self.space = space
+        self.address = address
+        self.context = context
 
     def connect(self) -> None:
         self.sock = self.context.wrap_socket(connect(self.space, self.address, self.port), server_hostname=self.host)
@@ -102,37 +110,45 @@ class Client(http.client.HTTPConnection):
 class Load:
     """Clients that ask without a pause. Half of them keep their connections. None repeats a failed request."""
 
-    def __init__(self, *target) -> None:
-        self.target, self.serials, self.failures, self.is_over = target, Counter(), [], False
-        self.threads = [threading.Thread(target=self.ask, args=(n % 2 == 0,), daemon=True) for n in range(4)]
+    def __init__(self, *target: Any) -> None:
+        """It takes the arguments of `Client`."""
+        self.target = target
+        self.serials: Counter[int] = Counter()
+        self.failures: list[str] = []
+        self.is_over = False
+        self.threads = [threading.Thread(target=self._ask, args=(n % 2 == 0,), daemon=True) for n in range(4)]
 
-    def ask(self, keeps_connection: bool) -> None:
+    def _ask(self, keeps_connection: bool) -> None:
         client = Client(*self.target)
         while not self.is_over:
             try:
-                assert (status := client.get()[0].status) == 200, status
+                response, _ = client.get()
+                assert response.status == 200
                 self.serials[client.serial] += 1
             except (OSError, http.client.HTTPException, AssertionError) as error:
                 self.failures.append(repr(error))
                 client.close()
+
             if not keeps_connection:
                 client.close()
+
         client.close()
 
     def await_serving(self, certificate: Certificate) -> None:
-        wait("whether the certificate serves", lambda: self.serials[certificate.serial] >= 20, True, 20 * PATIENCE)
+        wait_until("the certificate to serve", lambda: self.failures or self.serials[certificate.serial] >= 20)
 
     def __enter__(self) -> "Load":
         for thread in self.threads:
             thread.start()
+
         return self
 
-    def __exit__(self, *_) -> None:
+    def __exit__(self, *_: object) -> None:
         self.is_over = True
         for thread in self.threads:
             thread.join()
-        print(f"{self.serials.total()} requests with {len(self.serials)} certificates, {len(self.failures)} failed")
-        assert not self.failures, f"FAILED: {self.failures[:5]}"
+
+        assert self.failures[:5] == []
 
 
 def serving(pem_file: str | Path, client_ca: bytes | None = None) -> ssl.SSLContext:
@@ -148,18 +164,11 @@ def serve(space: str, port: int, text: str, context: ssl.SSLContext | None = Non
     """A member that answers each request with a text."""
 
     def answer(connection: socket.socket) -> None:
-        with contextlib.suppress(OSError), context.wrap_socket(connection, True) if context else connection as stream:
+        with context.wrap_socket(connection, True) if context else connection as stream:
             lines = stream.makefile("rb")
             while lines.readline().strip():
                 while lines.readline().strip():
                     pass
                 stream.sendall(f"HTTP/1.1 200 OK\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
 
-    def accept() -> None:
-        while True:
-            background(answer, listener.accept()[0])
-
-    listener = new_socket(space, socket.SOCK_STREAM, port, "::")
-    listener.settimeout(None)
-    listener.listen(128)
-    background(accept)
+    serve_tcp(space, port, answer)
