@@ -7,11 +7,12 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
-import whole_buckets as buckets
 from o_http import same
 from stewards import LOLIGO, T, ceph, loligo, run, say, until
-from tenants import OWN, STORE, User, assert_has, blocked, largest_pack, save, set_up, write, write_noise
+from tenants import NEAR, OWN, STORE, set_up
 
+from harness import sample_buckets as buckets
+from harness.backups import User, assert_has, blocked, write, write_noise
 from harness.lockstep import pid_of
 
 NEVER = ["--store", "near", "--when", "every 5000w"]
@@ -77,7 +78,7 @@ def records_keep_the_last_users_of_s3_that_could_be_read():
 
 def deleting_a_restored_large_object_spares_the_original():
     def swift(*words):
-        url = f"{buckets.s3rc(OWN)['AWS_ENDPOINT_URL']}/swift/v1/AUTH_{admin.project}"
+        url = f"{buckets.endpoint(OWN)}/swift/v1/AUTH_{admin.project}"
         return run("swift", "--quiet", "--os-auth-token", admin.token, "--os-storage-url", url, *words)
 
     content = "0123456789" * 300
@@ -103,8 +104,8 @@ def deleting_a_restored_large_object_spares_the_original():
 def a_late_clean_up_spares_volumes_that_were_given_away_or_written_to():
     source = admin.new_volume("source")
     write_noise(f"volumes/volume-{source}")
-    backup = save(admin, f"volume:{source}")
-    with blocked(largest_pack()):
+    backup = admin.save(f"volume:{source}", "near")
+    with blocked(NEAR.packs()[-1]):
         restores = [admin.begin(backup, "new") for _ in range(4)]
 
         def holds():
@@ -144,7 +145,7 @@ def a_new_server_keeps_its_port_security():
         admin.ok("PUT", f"/network/v2.0/ports/{port['id']}", {"port": fields})
         admin.ok("PUT", f"/network/v2.0/networks/{port['network_id']}", {"network": {"port_security_enabled": not is_secured}})
 
-        backup = save(admin, f"server:{server}")
+        backup = admin.save(f"server:{server}", "near")
         [new] = ports(admin.restore(backup, "new", stopped=True)["item_id"])
         same((new["port_security_enabled"], new["security_groups"]), (is_secured, []))
         same(backups(f"secured, {is_secured}"), [backup])
@@ -177,7 +178,7 @@ def a_restored_cloud_lists_no_snapshot_that_it_lacks():
 
     with other_cluster("whole", "--restore-from", str(STORE), *KEY, "--fake-hypervisor") as (folder, said):
         same(json.loads(loligo("snapshot", "list", "web", "--dir", folder, "--json")), [])
-        restored = User(folder)
+        restored = User.administrator(Path(folder))
         until("the volume's snapshots are gone", lambda: not restored.all("snapshot"))
         assert "records and pools agree" in said, said
 

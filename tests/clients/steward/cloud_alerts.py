@@ -7,8 +7,9 @@ import subprocess
 from pathlib import Path
 
 from o_http import Cloud
-from services import Mock, paste
 from stewards import LOLIGO, T, checks, loligo, run, say, until
+
+from harness.alert_receivers import Mock, paste
 
 OWN = os.environ["OWN"]
 TENANTS_NAME = "<!channel> @all [pay](http://x.example)"
@@ -85,7 +86,7 @@ def a_router_fails_without_its_bridge():
     until("the port is set up", lambda: "CLOUD_NETWORK_FAILED" not in checks())
 
 
-cloud, mock = Cloud(OWN), Mock()
+cloud, mock = Cloud(OWN), Mock(Path(T))
 loligo("notify", "damping", "--after", "1s", "--clear-after", "1s")
 mock.add_target("generic")
 mock.add_target("chat", "--format", "google-chat")

@@ -15,5 +15,5 @@ mkdir -p /run/netns && mount -t tmpfs none /run/netns
 own_cluster --osds 1 --osd-size 8G
 mkdir -m 700 "$OWN/cloud" && printf '[identity]\npassword_hash_rounds = 4\n' >"$OWN/cloud/cloud.conf"
 "$LOLIGO" up --dir "$OWN" --cloud --fake-hypervisor --steward >/dev/null
-PATH=$(dirname "$LOLIGO"):$PATH /usr/bin/python3 "$HERE/cloud_alerts.py"
+/usr/bin/python3 "$HERE/cloud_alerts.py"
 say ok

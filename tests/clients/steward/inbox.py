@@ -7,23 +7,15 @@ import json
 import logging
 import socket
 import ssl
-import subprocess
 import threading
 
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
 
+from harness.alert_receivers import make_certificate
+
 PASSWORD, HOOK_PATH = "a mail password", "/hook/a-secret-path"
 logging.getLogger("mail.log").setLevel(logging.ERROR)
-
-
-def make_certificate(folder, address):
-    """Writes ca.pem, and public.crt and private.key for the address."""
-    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 20"
-    lines = f"""{new} -subj /CN=ca -keyout ca.key -out ca.pem
-        {new} -subj /CN=server -CA ca.pem -CAkey ca.key -keyout private.key -out public.crt \
-            -addext subjectAltName=IP:{address} -addext basicConstraints=CA:FALSE"""
-    subprocess.run(["sh", "-ec", lines], cwd=folder, check=True, capture_output=True)
 
 
 class Inbox:

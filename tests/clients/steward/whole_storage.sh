@@ -9,7 +9,7 @@
 
 export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
 store=(--url "$T/store" --key-file "$T/key")
-as_ann() { /usr/bin/python3 -c "import whole_buckets; s3 = whole_buckets.client('$OWN', ('ANN', 'secret-of-ann')); $1"; }
+as_ann() { /usr/bin/python3 -c "from harness.sample_buckets import client; s3 = client('$OWN', ('ANN', 'secret-of-ann')); $1"; }
 
 own_cluster --osds 1 --osd-size 8G --steward --s3 --fs
 "$LOLIGO" radosgw-admin user create --uid ann --display-name Ann --access-key ANN --secret-key secret-of-ann >/dev/null

@@ -8,8 +8,9 @@ from pathlib import Path
 
 from o_http import same
 from stewards import T, loligo, run, say, until
-from tenants import API, PASSWORD, SERVERS, STORE, blocked, set_up
+from tenants import STORE, set_up
 
+from harness.backups import API, PASSWORD, SERVERS, blocked
 from harness.browser import DESK, Browser, chromium
 
 PHONE = {"width": 390, "height": 800}

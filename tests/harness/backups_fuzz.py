@@ -1,10 +1,14 @@
-"""For members.py: mutations of valid requests to the API of backups. A round's number is its seed."""
+"""Mutations of valid requests to the API of backups. A round's number is its seed."""
 
 import json
 import random
+from typing import Any
 from urllib.parse import quote
 
-from tenants import API
+from harness.backups import API
+from harness.cloud import Login
+
+Query = list[tuple[str, str]]
 
 TEXTS = ["", " ", ".", "..", "/", "0", "-1", "1001", "9" * 40, "true", "null", "vda", "%", "\0", "\r\n", "é" * 300, "\u202e"]
 VALUES = [*TEXTS, None, True, 0, 1e308, [], {}, [[[]]], "\ud800", "x" * 5000]
@@ -13,7 +17,7 @@ KEYS = ["all_projects", "item_id", "limit", "marker", "device", "path", "project
 FIELDS = ["backup_id", "mode", "disk", "name", "stopped", "project_id"]
 
 
-def valid_requests(ids):
+def valid_requests(ids: dict[str, str]) -> list[tuple[str, list[str], Query, dict[str, Any] | None]]:
     """Each is a method, the parts of a path, a query and a body."""
     files = ["backups", ids["backup"], "file-systems"]
     place = [("device", "vda1"), ("path", "/")]
@@ -32,15 +36,14 @@ def valid_requests(ids):
     ]
 
 
-def target(parts, query):
+def target(parts: list[str], query: Query) -> str:
     return f"{API}/{'/'.join(parts)}?" + "&".join(f"{key}={value}" for key, value in query)
 
 
-def mutated_request(rng, ids):
+def mutated_request(rng: random.Random, ids: dict[str, str]) -> tuple[str, str, bytes | None]:
     method, parts, query, fields = rng.choice(valid_requests(ids))
-    parts, query = list(parts), list(query)
 
-    def text():
+    def text() -> str:
         known = rng.choice(list(ids.values()))
         return rng.choice([quote(rng.choice(TEXTS), safe=""), rng.choice(ESCAPES), known, known[:8], known.upper()])
 
@@ -64,7 +67,7 @@ def mutated_request(rng, ids):
     return method, target(parts, query), None
 
 
-def fuzz(ids, member, reader, stranger, rounds):
+def fuzz(ids: dict[str, str], member: Login, reader: Login, stranger: Login, rounds: int) -> None:
     """`ids` are those of a backup, server, volume and restore in the project of the member and the reader."""
     # Few mutations leave a request valid, so this shows that they begin with ones that work.
     for method, parts, query, _ in valid_requests(ids):

@@ -1,14 +1,13 @@
-"""For whole.py: a tree with all that a file system can hold, and what a reader sees of one."""
+"""A tree with all that a file system can hold, and what a reader sees of one."""
 
 import contextlib
 import hashlib
 import os
 import stat
-import subprocess
-import tempfile
 from pathlib import Path
+from typing import Any
 
-from stewards import T, loligo, until
+from harness.cluster import loligo
 
 MIB = 1 << 20
 # The last chunk of the file `z/large` has so many bytes, and no other chunk has.
@@ -17,28 +16,14 @@ POLICIES = ["ceph.quota.max_bytes", "ceph.quota.max_files"]
 LAYOUT = ["stripe_unit", "stripe_count", "object_size", "pool", "pool_namespace"]
 
 
-@contextlib.contextmanager
-def mounted(*flags):
-    point = Path(tempfile.mkdtemp(dir=T))
-    line = ["ceph-fuse", "-f", point, "--log-file", f"{point}.log", "--admin-socket", "", *flags]
-    client = subprocess.Popen(line, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    try:
-        until("ceph-fuse has mounted", lambda: point.is_mount() or client.poll() is not None)
-        assert point.is_mount(), Path(f"{point}.log").read_text()
-        yield point
-    finally:
-        subprocess.run(["umount", "-l", point])
-        client.terminate()
-        client.wait()
-
-
-def write_at(path, offset, data):
+def write_at(path: Path, offset: int, data: bytes) -> None:
     with open(path, "r+b" if path.exists() else "wb") as file:
         file.seek(offset)
         file.write(data)
 
 
-def fill(root, small_files):
+def fill(root: Path, small_files: int) -> None:
+    """The file system must have the data pool `cold`."""
     odd = root / "odd"
     odd.mkdir()
     for name in [b"latin-\xe9\xff", b'quote"back\\x41', b"new\nline", "schön ☃".encode(), b"n" * 255, b"empty"]:
@@ -85,14 +70,14 @@ def fill(root, small_files):
     root.chmod(0o751)
 
 
-def make_subvolume():
-    loligo("ceph", "fs", "subvolume", "create", "cephfs", "share", "--size", str(64 * MIB), "--namespace-isolated")
-    loligo("ceph", "fs", "subvolume", "metadata", "set", "cephfs", "share", "team", "blue")
-    loligo("ceph", "fs", "subvolume", "authorize", "cephfs", "share", "guest")
-    return loligo("ceph", "fs", "subvolume", "getpath", "cephfs", "share").strip()
+def make_subvolume() -> str:
+    loligo("ceph fs subvolume create cephfs share --namespace-isolated --size", 64 * MIB)
+    loligo("ceph fs subvolume metadata set cephfs share team blue")
+    loligo("ceph fs subvolume authorize cephfs share guest")
+    return loligo("ceph fs subvolume getpath cephfs share").strip()
 
 
-def virtual_xattrs(path, is_dir):
+def virtual_xattrs(path: Path, is_dir: bool) -> dict[str, bytes]:
     names = [f"ceph.{'dir' if is_dir else 'file'}.layout.{field}" for field in LAYOUT] + POLICIES * is_dir
     found = {}
     for name in names:
@@ -101,12 +86,14 @@ def virtual_xattrs(path, is_dir):
     return found
 
 
-def describe(root, with_layouts=True):
+def describe(root: Path, with_layouts: bool = True) -> dict[str, dict[str, Any]]:
     """By each path below a folder, and the folder itself: what a restore must keep."""
-    entries, first_names = {}, {}
+    entries: dict[str, dict[str, Any]] = {}
+    first_names: dict[int, str] = {}
     for path in [root, *sorted(root.rglob("*"))]:
-        name, found = str(path.relative_to(root)), path.lstat()
-        entry = entries[name] = {"mode": found.st_mode, "owner": (found.st_uid, found.st_gid), "mtime": found.st_mtime_ns}
+        name = str(path.relative_to(root))
+        found = path.lstat()
+        entry: dict[str, Any] = {"mode": found.st_mode, "owner": (found.st_uid, found.st_gid), "mtime": found.st_mtime_ns}
         entry["inode of"] = first_names.setdefault(found.st_ino, name)
         is_dir = stat.S_ISDIR(found.st_mode)
 
@@ -121,4 +108,7 @@ def describe(root, with_layouts=True):
             entry["xattrs"] = {key: os.getxattr(path, key) for key in os.listxattr(path) if not key.startswith("ceph.")}
             if with_layouts and not name.startswith("many/"):
                 entry["layout"] = virtual_xattrs(path, is_dir)
+
+        entries[name] = entry
+
     return entries

@@ -1,14 +1,19 @@
-"""For whole.py: buckets with all that S3 can hold, and what a client sees of one."""
+"""Buckets with all that S3 can hold, and what a client sees of one."""
 
 import datetime
 import hashlib
 import json
 import os
 import re
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
-import boto3
 from botocore.exceptions import ClientError
+
+from harness.cluster import read_exports
+from harness.s3 import Keys
+from harness.s3 import client as client_at
 
 # The object `z-large` has so many bytes, and no other chunk has.
 LARGE = 1_300_000
@@ -16,18 +21,17 @@ CUSTOMERS_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"k" * 32}
 SETTINGS = ["versioning", "policy", "lifecycle_configuration", "cors", "encryption", "tagging", "acl"]
 
 
-def s3rc(folder):
-    return dict(re.findall(r"export (\w+)=(.*)", Path(folder, "s3rc").read_text()))
+def endpoint(folder: str | Path) -> str:
+    return read_exports(Path(folder, "s3rc"))["AWS_ENDPOINT_URL"]
 
 
-def client(folder, keys):
-    url = s3rc(folder)["AWS_ENDPOINT_URL"]
-    return boto3.client("s3", "us-east-1", endpoint_url=url, aws_access_key_id=keys[0], aws_secret_access_key=keys[1])
+def client(folder: str | Path, keys: Keys) -> Any:
+    return client_at(endpoint(folder), keys)
 
 
-def fill_photos(s3, small_objects):
-    def put(key, body, **more):
-        return s3.put_object(Bucket="photos", Key=key, Body=body, **more)
+def fill_photos(s3: Any, small_objects: int) -> None:
+    def put(key: str, body: bytes, **more: Any) -> None:
+        s3.put_object(Bucket="photos", Key=key, Body=body, **more)
 
     s3.create_bucket(Bucket="photos")
     put("history", b"from before the versions")
@@ -63,7 +67,7 @@ def fill_photos(s3, small_objects):
     s3.put_bucket_tagging(Bucket="photos", Tagging={"TagSet": [{"Key": "team", "Value": "blue"}]})
 
 
-def fill_vault(s3):
+def fill_vault(s3: Any) -> None:
     s3.create_bucket(Bucket="vault", ObjectLockEnabledForBucket=True)
     encryption = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     s3.put_bucket_encryption(Bucket="vault", ServerSideEncryptionConfiguration={"Rules": [encryption]})
@@ -73,7 +77,7 @@ def fill_vault(s3):
     s3.put_object(Bucket="vault", Key="contract", Body=b"disputed", ObjectLockLegalHoldStatus="ON")
 
 
-def answer(call, **arguments):
+def answer(call: Callable[..., Any], **arguments: Any) -> Any:
     """A response without what changes from one request to the next, or its error's code."""
     try:
         response = call(**arguments)
@@ -86,8 +90,8 @@ def answer(call, **arguments):
     return response
 
 
-def describe_versions(s3, bucket):
-    found = {}
+def describe_versions(s3: Any, bucket: str) -> dict[Any, Any]:
+    found: dict[Any, Any] = {}
     for page in s3.get_paginator("list_object_versions").paginate(Bucket=bucket):
         for marker in page.get("DeleteMarkers", []):
             found[marker["Key"], marker["VersionId"]] = marker
@@ -112,7 +116,7 @@ def describe_versions(s3, bucket):
     return found
 
 
-def describe(s3, bucket):
+def describe(s3: Any, bucket: str) -> dict[Any, Any]:
     settings = {name: answer(getattr(s3, f"get_bucket_{name}"), Bucket=bucket) for name in SETTINGS}
     settings["lock"] = answer(s3.get_object_lock_configuration, Bucket=bucket)
     settings["created"] = [entry for entry in s3.list_buckets()["Buckets"] if entry["Name"] == bucket]

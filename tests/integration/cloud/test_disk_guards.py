@@ -1,0 +1,366 @@
+"""Others use the cloud's pools, too: they reuse names, restore from the trash and roll back. No disk loses a byte.
+
+Stock librbd plays Proxmox, the operator and the guests.
+"""
+
+import random
+import struct
+import uuid
+from contextlib import closing, suppress
+from pathlib import Path
+
+import pytest
+import rados
+import rbd
+
+from harness.cloud import IMAGES
+from harness.cloud_disks import Image, Site
+from harness.cluster import loligo
+from harness.process import kill
+from harness.volumes import cloud_past_its_timeouts, full_pool
+from harness.wait import wait_for, wait_until
+
+GIB = 1 << 30
+OBJECT_BYTES = 4 << 20
+# More objects than the cloud has in flight.
+OFFSETS = [n * OBJECT_BYTES for n in range(12)]
+
+
+class Disk(Image):
+    def __init__(self, site, name=None, pool="volumes"):
+        super().__init__(site, pool, name or f"vm-{random.randrange(10**9)}-disk-0")
+
+    def create(self, word, **layout):
+        rbd.RBD().create(self.pool, self.name, GIB, **layout)
+        return self.write(word)
+
+    def write(self, word):
+        with self.open() as image:
+            for offset in OFFSETS:
+                image.write(word.encode().ljust(16, b"\0"), offset)
+        return self
+
+    def expect(self, word):
+        assert self.exists(), f"{self.name} is gone"
+        with self.open(read_only=True) as image:
+            assert {image.read(offset, 16).rstrip(b"\0").decode() for offset in OFFSETS} == {word}
+
+    def give_name_away(self):
+        rbd.RBD().rename(self.pool, self.name, f"former-{self.name}")
+        self.create("stranger")
+
+
+class SharedPools(Site):
+    """What the cloud's administrator does."""
+
+    def __init__(self, cluster):
+        super().__init__(cluster, "--fake-vcpus 256 --fake-memory 256G")
+
+    def post(self, path, body, version="volume 3.70"):
+        return super().post(path, body, version)
+
+    def act(self, volume, action, **arguments):
+        self.post(f"{self.cloud.paths['volume']}/{volume}/action", {action: arguments})
+
+    def delete(self, volume):
+        self.cloud.ok("DELETE", f"{self.cloud.paths['volume']}/{volume}?cascade=true")
+        self.cloud.until("volume", volume, "gone")
+
+    def new_volume(self, word, **fields):
+        volume = self.volumes.create("volume", **fields)
+        return volume, Disk(self, f"volume-{volume}").write(word)
+
+    def add_type(self, backend):
+        volume_type = {"name": backend, "extra_specs": {"volume_backend_name": backend}}
+        self.post(f"{self.volumes.root}/types", {"volume_type": volume_type})
+
+    def add_fast_backend(self):
+        self.add_backend("fast")
+        self.add_type("fast")
+        self.delete(self.volumes.create("probe", volume_type="fast"))
+
+    def await_sweep(self):
+        """Jobs that were due have begun before this volume's, and the trash has been swept since."""
+        volume = self.volumes.create("probe")
+        self.delete(volume)
+        pool = self.pools["volumes"]
+        wait_for("the trash", lambda: [entry for entry in rbd.RBD().trash_list(pool) if volume in entry["name"]], [])
+
+    def imported(self, disk):
+        """The volume that remains of a guest of Proxmox with this disk."""
+        server = str(uuid.uuid4())
+        lines = [f"name: {server}", f"smbios1: uuid={server}", "scsihw: virtio-scsi-single", "boot: order=scsi0"]
+        Path("100.conf").write_text("\n".join([*lines, f"scsi0: ceph:{disk.name},size=1G"]))
+        for step in f"proxmox 100.conf --project {self.cloud.project}", f"hand-over --server {server}", "commit":
+            loligo(f"import {step} --openrc", self.cluster.dir / "openrc")
+
+        found = self.cloud.find("server", server)
+        [volume] = found["os-extended-volumes:volumes_attached"]
+        self.cloud.ok("DELETE", f"{self.cloud.paths['server']}/{found['id']}")
+        self.cloud.until("volume", volume["id"], "available")
+        self.await_sweep()
+        return volume["id"]
+
+    def begin_managing(self, disk):
+        [pool] = self.cloud.ok("GET", f"{self.volumes.root}/scheduler-stats/get_pools")["pools"]
+        volume = {"host": pool["name"], "ref": {"source-name": disk.name}}
+        return self.post(f"{self.volumes.root}/manageable_volumes", {"volume": volume})["volume"]["id"]
+
+    def begin_backup(self, volume):
+        return self.post(self.cloud.paths["backup"], {"backup": {"volume_id": volume}})["backup"]["id"]
+
+    def restore(self, backup, **target):
+        """The disk of the volume, if that is a new one."""
+        volume = self.post(f"{self.cloud.paths['backup']}/{backup}/restore", {"restore": target})["restore"]["volume_id"]
+        self.cloud.until("volume", volume, "available")
+        return Disk(self, f"volume-{volume}")
+
+
+@pytest.fixture(scope="module")
+def site(module_cluster):
+    with closing(SharedPools(module_cluster)) as site:
+        yield site
+
+
+@pytest.fixture
+def own_site(own_cluster):
+    """For a test that adds a backend, to which other tests' volumes could go."""
+    with closing(SharedPools(own_cluster())) as site:
+        yield site
+
+
+def test_the_names_of_deleted_disks_return(site):
+    foreign = Disk(site).create("old")
+    again = Disk(site).create("old")
+    volume, own = site.new_volume("old")
+    for doomed in site.imported(foreign), site.imported(again), volume:
+        site.delete(doomed)
+    for disk in foreign, again, own:
+        disk.create("new")
+    site.imported(again)
+
+    kill(site.cluster.pid("cloud"))
+    with cloud_past_its_timeouts(site.cluster.dir):
+        site.await_sweep()
+    for disk in foreign, again, own:
+        disk.expect("new")
+
+
+def test_a_volumes_name_goes_to_another_image(site):
+    disk = Disk(site).create("old")
+    volume = site.imported(disk)
+    disk.give_name_away()
+
+    site.act(volume, "os-reimage", image_id=site.volumes.upload("image", b"image"))
+    wait_until("the end of the reimage", lambda: site.cloud.find("volume", volume)["status"] != "downloading")
+    disk.expect("stranger")
+    site.volumes.await_message(volume, "another image has taken the name")
+
+    site.delete(volume)
+    disk.expect("stranger")
+
+
+@pytest.mark.long
+def test_a_name_returns_before_its_deletion_is_recorded(site):
+    disk = Disk(site).create("old")
+    volume = site.imported(disk)
+    path = f"{site.cloud.paths['volume']}/{volume}"
+    with site.killed_when(lambda: site.cloud.ok("DELETE", path), "its name is free", lambda: not disk.exists()):
+        disk.create("new")
+
+    site.cloud.until("volume", volume, "gone")
+    disk.expect("new")
+
+
+@pytest.mark.long
+def test_an_imported_volume_keeps_its_identity_and_its_neighbours(site):
+    disk = Disk(site).create("saved")
+    neighbour = Disk(site, f"{disk.name}.new").create("neighbour")
+    volume = site.imported(disk)
+    backup = site.volumes.copy("backup", volume)
+
+    disk.write("damaged")
+    site.restore(backup, volume_id=volume)
+    disk.expect("saved")
+
+    rbd.RBD().rename(disk.pool, disk.name, f"lost-{disk.name}")
+    site.restore(backup, volume_id=volume)
+    disk.expect("saved")
+
+    site.delete(volume)
+    assert not disk.exists()
+    neighbour.expect("neighbour")
+
+
+@pytest.mark.long
+def test_a_name_goes_to_another_image_while_it_is_managed(site):
+    disk = Disk(site).create("old")
+    with full_pool(site.cluster.dir, "volumes"):
+        volume = site.begin_managing(disk)
+        site.volumes.await_message(volume, "quota")
+        site.cluster.kill("cloud")
+    disk.give_name_away()
+    site.cluster.up()
+
+    wait_until("the end of the volume's task", lambda: site.cloud.find("volume", volume)["status"] != "creating")
+    disk.expect("stranger")
+
+
+@pytest.mark.long
+def test_an_image_cannot_take_the_name_of_a_file(site):
+    file = Disk(site, str(uuid.uuid4()), "images").create("stranger")
+    assert site.cloud.ask("POST", IMAGES, {"id": file.name})[0] == 409
+    assert site.cloud.ask("POST", IMAGES, {"id": str(uuid.uuid4())})[0] == 201
+
+
+@pytest.mark.long
+def test_a_volume_with_a_journal_is_free_after_its_revert(site):
+    volume, disk = site.new_volume("kept")
+    snapshot = site.volumes.copy("snapshot", volume)
+    with disk.open() as image:
+        image.update_features(rbd.RBD_FEATURE_JOURNALING, True)
+
+    site.act(volume, "revert", snapshot_id=snapshot)
+    site.act(volume, "os-reset_status", status="available")
+
+    path = f"{site.cloud.paths['volume']}/{volume}/action"
+    wait_for("the answer to a reservation", lambda: site.cloud.ask("POST", path, {"os-reserve": {}})[0], 202)
+    disk.expect("kept")
+
+
+@pytest.mark.long
+def test_an_image_that_leaves_the_trash_keeps_its_snapshots(site):
+    volume, disk = site.new_volume("kept")
+    snapshot = site.volumes.copy("snapshot", volume)
+    with disk.open() as image:
+        image_id = image.id()
+        site.delete(volume)
+        # The first step of `rbd trash restore`: from the state `normal` to `restoring`.
+        request = struct.pack("<I", len(image_id)) + image_id.encode() + bytes([3, 0])
+        disk.pool.execute("rbd_trash", "rbd", "trash_state_set", request)
+
+    # The second sweep begins after the first has ended.
+    site.await_sweep()
+    site.await_sweep()
+    rbd.RBD().trash_restore(disk.pool, image_id, disk.name)
+    assert list(disk.snapshots()) == [f"snapshot-{snapshot}"]
+
+
+@pytest.mark.long
+def test_an_incremental_backup_follows_a_rollback_by_librbd(site):
+    volume, disk = site.new_volume("early")
+    site.volumes.copy("snapshot", volume)
+    snapshot = site.volumes.copy("snapshot", volume)
+    disk.write("late")
+    site.volumes.copy("backup", volume)
+
+    with disk.open() as image:
+        image.rollback_to_snap(f"snapshot-{snapshot}")
+    site.restore(site.volumes.copy("backup", volume, incremental=True)).expect("early")
+
+
+@pytest.mark.long
+def test_a_backup_that_begins_again_keeps_nothing_of_its_first_attempt(site):
+    volume, disk = site.new_volume("first")
+    pool = site.pools["backups"]
+
+    def has_data():
+        for base in rbd.RBD().list2(pool):
+            with suppress(rados.ObjectNotFound):
+                if volume in base["name"] and pool.stat(f"rbd_data.{base['id']}.{0:016x}"):
+                    return True
+        return False
+
+    with site.killed_when(lambda: site.begin_backup(volume), "the copy has begun", has_data) as backup, disk.open() as image:
+        [mark] = disk.snapshots()
+        image.remove_snap(mark)
+        image.discard(0, GIB)
+    site.cloud.until("backup", backup, "available")
+    site.restore(backup).expect("")
+
+
+@pytest.mark.long
+def test_a_backup_does_not_read_a_half_made_snapshot(site):
+    volume, disk = site.new_volume("saved")
+    with site.killed_when(lambda: site.begin_backup(volume), "its snapshot is listed", disk.snapshots) as backup:
+        [half_made] = disk.snapshots().values()
+    site.cloud.until("backup", backup, "available")
+
+    [read] = disk.snapshots().values()
+    assert read != half_made
+    site.restore(backup).expect("saved")
+
+
+@pytest.mark.long
+def test_snapshots_without_object_maps_give_their_bytes(site):
+    """A creation that was interrupted leaves them so."""
+    volume, disk = site.new_volume("saved")
+    snapshot = site.volumes.copy("snapshot", volume)
+    backup = site.volumes.copy("backup", volume)
+    for owner in disk, Disk(site, f"{disk.name}.backup.{backup}", "backups"):
+        with owner.open(read_only=True) as image:
+            for snap_id in owner.snapshots().values():
+                owner.pool.remove_object(f"rbd_object_map.{image.id()}.{snap_id:016x}")
+
+    site.restore(backup).expect("saved")
+    with disk.open() as image:
+        image.discard(0, GIB)
+    site.act(volume, "revert", snapshot_id=snapshot)
+    site.cloud.until("volume", volume, "available")
+    disk.expect("saved")
+
+
+@pytest.mark.long
+def test_a_striped_image_is_cloned_and_saved(site):
+    volume = site.begin_managing(Disk(site).create("striped", order=23, stripe_unit=65536, stripe_count=3))
+    site.cloud.until("volume", volume, "available")
+    clone = site.volumes.create("clone", source_volid=volume, size=2)
+    Disk(site, f"volume-{clone}").expect("striped")
+
+    site.volumes.copy("backup", volume)
+    Disk(site, f"volume-{volume}").write("changed")
+    site.restore(site.volumes.copy("backup", volume, incremental=True)).expect("changed")
+
+
+@pytest.mark.long
+def test_a_restore_clears_the_rest_of_a_larger_volume(site):
+    backup = site.volumes.copy("backup", site.new_volume("saved")[0])
+    volume, disk = site.new_volume("old", size=2)
+    with disk.open() as image:
+        image.write(b"rest", GIB)
+    site.volumes.copy("snapshot", volume)
+
+    site.restore(backup, volume_id=volume)
+    disk.expect("saved")
+    assert disk.size() == 2 * GIB
+    assert disk.read(GIB, 4) == bytes(4)
+
+
+@pytest.mark.long
+def test_a_name_returns_before_its_move_is_recorded(own_site):
+    disk = Disk(own_site).create("old")
+    volume = own_site.imported(disk)
+    own_site.add_fast_backend()
+
+    def retype():
+        own_site.act(volume, "os-retype", new_type="fast", migration_policy="on-demand")
+
+    with own_site.killed_when(retype, "its name is free", lambda: not disk.exists()):
+        disk.create("new")
+    own_site.await_sweep()
+    disk.expect("new")
+
+
+@pytest.mark.long
+def test_a_volume_that_is_mirrored_by_its_journal_does_not_move(own_site):
+    own_site.add_type("ceph")
+    volume, disk = own_site.new_volume("kept", volume_type="ceph")
+    rbd.RBD().mirror_mode_set(disk.pool, rbd.RBD_MIRROR_MODE_IMAGE)
+    with disk.open() as image:
+        image.update_features(rbd.RBD_FEATURE_JOURNALING, True)
+        image.mirror_image_enable(rbd.RBD_MIRROR_IMAGE_MODE_JOURNAL)
+
+    own_site.add_fast_backend()
+    own_site.act(volume, "os-retype", new_type="fast", migration_policy="on-demand")
+    own_site.volumes.await_message(volume, "is mirrored")
+    disk.expect("kept")

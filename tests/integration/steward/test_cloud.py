@@ -1,0 +1,193 @@
+"""The steward in a cloud: scheduled snapshots and backups of servers and volumes, restores, and the check of the records.
+
+The cloud is this file's own, since the selector `cloud` and `backup check` take in all of it.
+The servers belong to another project than the steward's.
+"""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from harness.backups import NEVER, SERVERS, Store, User, assert_has, write
+from harness.built import LOLIGO
+from harness.cluster import loligo, loligo_refuses, read_exports
+from harness.process import run_bytes
+from harness.wait import wait_for
+
+AGENT = {"hw_qemu_guest_agent": "yes"}
+
+
+def backups(text=""):
+    return json.loads(loligo("backup list --json", text))
+
+
+def add_schedule(*words):
+    loligo("schedule add all", *words, *NEVER, "--keep", "last=1")
+
+
+def take_snapshot(user, volume):
+    made = user.ok("POST", user.paths["snapshot"], {"snapshot": {"volume_id": volume}})["snapshot"]
+    return user.until("snapshot", made["id"], "available")["id"]
+
+
+@pytest.fixture(scope="module")
+def admin(module_cluster):
+    module_cluster.up("--osds 1 --osd-size 8G")
+    module_cluster.configure_cloud("[identity]\npassword_hash_rounds = 4")
+    module_cluster.up("--cloud --fake-hypervisor --fake-vcpus 16 --fake-memory 16G --steward")
+
+    admin = User.administrator(module_cluster.dir)
+    admin.add_flavor()
+    return admin
+
+
+@pytest.fixture(autouse=True)
+def store(admin, module_cluster, tmp_path, monkeypatch):
+    """The cluster's only store. It goes with the test, and so does the schedule `all`."""
+    monkeypatch.setenv("CEPH_CONF", str(module_cluster.conf))
+    Store(tmp_path / "store", tmp_path / "key").backup("store add here")
+
+    yield
+    if "all" in json.loads(loligo("schedule list --json"))["schedules"]:
+        loligo("schedule remove all")
+    loligo("backup store remove here")
+
+
+@pytest.fixture
+def ann(admin, name):
+    return admin.add_user(name, name)
+
+
+@pytest.fixture
+def data(ann):
+    volume = ann.new_volume("data")
+    write(f"volumes/volume-{volume}", 2)
+    return volume
+
+
+@pytest.fixture
+def web(ann, data, name):
+    """A server with the volume `data`. Its tag is the test's name."""
+    server = ann.new_server("web", [data], AGENT, tags=[name])
+    write(f"vms/{server}_disk", 1)
+    return server
+
+
+def test_a_schedule_takes_and_removes_snapshots_for_their_owner(admin, ann, data, name):
+    # The cloud hashes a server's whole disk. Only an administrator may make one as small as its image.
+    admin.ok("POST", "/compute/v2.1/flavors", {"flavor": {"id": "bare", "name": "bare", "ram": 64, "vcpus": 1, "disk": 0}})
+    boss = admin.add_user(f"boss-{name}", name, "admin")
+    web = boss.new_server("web", [data], AGENT, flavorRef="bare", tags=[name])
+
+    spare = ann.new_volume("spare")
+    add_schedule("snapshot", f"tag:{name}", f"volume:{spare}")
+    assert "2 snapshots made, 0 removed" in loligo("schedule run all")
+    assert "2 snapshots made, 2 removed" in loligo("schedule run all")
+
+    wait_for("the number of Ann's snapshots", lambda: len(ann.all("snapshot")), 1)
+    [copy] = ann.ok("GET", f"/image/v2/images?instance_uuid={web}")["images"]
+    assert copy["name"].startswith("web scheduled-all-")
+
+
+def test_a_schedule_saves_the_whole_cloud_with_its_records(admin, web, data):
+    add_schedule("backup", "cloud", "--store", "here")
+    loligo("schedule run all")
+    summary = loligo("schedule run all")
+    count = len(backups())
+    assert summary.startswith(f"{count} backups made, {count} removed, 0 B read")
+
+    # An attached volume is saved with its server.
+    assert len(backups(f"server:{web}")) == 1
+    assert backups(data) == []
+
+    # An administrator gets the records only in a sealed form.
+    assert b"loligo cloud backup" not in admin.ok("GET", "/compute/operator/records")
+    Path("records").write_bytes(run_bytes(LOLIGO, "backup", "dump", "cloud", "cloud.backup"))
+    loligo("cloud restore records --new-password --dir", Path.cwd() / "restored")
+    assert read_exports(Path("restored/openrc"))["OS_PASSWORD"] != admin.openrc["OS_PASSWORD"]
+
+
+def test_a_deleted_server_comes_back(ann, web, data, name):
+    addresses = ann.find("server", web)["addresses"]
+    add_schedule("backup", f"project:{ann.project}", "--store", "here")
+    loligo("schedule run all")
+    [saved] = backups(f"server:{web}")
+    ann.ok("DELETE", f"{SERVERS}/{web}")
+    ann.until("volume", data, "available")
+    ann.until("server", web, "gone")
+
+    again = loligo("backup restore", saved["id"], "--new", ann.write_openrc(Path("annrc"))).splitlines()[-1].split()[1]
+    shown = ann.find("server", again)
+    assert shown["name"] == "web"
+    assert shown["addresses"] == addresses
+    assert shown["tags"] == [name]
+
+    root, second = ann.images_of(again)
+    assert_has(root, 1)
+    assert_has(second, 2)
+
+
+def test_a_volume_comes_back_as_a_new_one_and_in_place(ann, data):
+    take_snapshot(ann, data)
+    loligo("backup create", f"volume:{data}")
+    [saved] = backups(data)
+
+    as_new = ["backup restore", saved["id"], "--new", ann.write_openrc(Path("annrc"))]
+    assert "would get" in loligo(*as_new, "--dry-run")
+    twin = loligo(*as_new).split()[1]
+    assert ann.until("volume", twin, "available")["name"] == "data-restored"
+    assert_has(f"volumes/volume-{twin}", 2)
+
+    write(f"volumes/volume-{data}", 9)
+    loligo("backup restore", saved["id"], "--in-place")
+    assert_has(f"volumes/volume-{data}", 2)
+    assert "agree" in loligo("backup check")
+
+
+def test_the_check_finds_and_mends_where_records_and_pools_differ(ann, data):
+    snapshot = take_snapshot(ann, data)
+    lost = ann.new_volume("lost")
+    stray = "volume-00000000-0000-4000-8000-000000000000"
+    assert "agree" in loligo("backup check")
+
+    loligo("rbd rm", f"volumes/volume-{lost}")
+    loligo("rbd create -s 1M", f"volumes/{stray}")
+    loligo("rbd create -s 1M volumes/foreign")
+    for verb in "unprotect", "rm":
+        loligo("rbd snap", verb, f"volumes/volume-{data}@snapshot-{snapshot}")
+
+    found = loligo_refuses(1, "on 3 things", "backup check")
+    for wanted in lost, f"volumes/{stray}", snapshot:
+        assert wanted in found
+
+    loligo("backup check --mend")
+    assert "agree" in loligo("backup check")
+    assert stray in loligo("rbd trash ls volumes")
+    assert ann.find("volume", lost)["status"] == "error"
+
+
+def test_a_volume_in_error_keeps_its_backups(admin, ann, data):
+    def reset(status):
+        admin.ok("POST", f"{admin.paths['volume']}/{data}/action", {"os-reset_status": {"status": status}})
+
+    add_schedule("backup", "cloud", "--store", "here")
+    loligo("schedule run all")
+    reset("error")
+    assert f"{data} is left out" in loligo("schedule run all")
+    assert backups(data)
+
+    reset("available")
+    assert f"{data} is left out" not in loligo("schedule run all")
+
+
+def test_a_backups_snapshot_is_the_clouds_own_and_goes_with_its_schedule(admin, data):
+    add_schedule("backup", f"volume:{data}", "--store", "here")
+    loligo("schedule run all")
+
+    backend = admin.ok("GET", f"{admin.paths['volume']}/{data}")["volume"]["os-vol-host-attr:host"].split("#")[0]
+    offered = admin.ok("GET", f"/volume/v3/{admin.project}/os-snapshot-manage?host={backend}")["manageable-snapshots"]
+    assert {found["safe_to_manage"] for found in offered if "loligo-backup" in found["reference"]["source-name"]} == {False}
+
+    loligo("schedule remove all")
+    assert "loligo-backup" not in loligo("rbd snap ls", f"volumes/volume-{data}")
