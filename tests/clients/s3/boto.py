@@ -4,7 +4,9 @@ import io
 import os
 
 import boto3
-from gateways import Gateway, client, loligo, refused
+
+from harness.cluster import loligo
+from harness.s3 import Gateway, client, refused
 
 print(f"-- boto3 {boto3.__version__}")
 with open("ca.pem", "w") as file:

@@ -6,8 +6,9 @@ import os
 import boto3
 import pyarrow
 import pyiceberg
-from gateways import client, refused
 from pyiceberg.catalog.sql import SqlCatalog
+
+from harness.s3 import client, refused
 
 print(f"-- pyiceberg {pyiceberg.__version__}")
 URL = os.environ["AWS_ENDPOINT_URL"]

@@ -8,12 +8,17 @@ import random
 import signal
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import BotoCoreError, ClientError
-from gateways import Gateway, admin, client, loligo, until
+
+from harness.cluster import loligo
+from harness.s3 import Gateway, admin, client
+from harness.wait import wait_until
 
 ROUNDS, WRITES_BETWEEN, WRITERS = 8, 500, 6
+PATIENCE = int(os.environ.get("PATIENCE", 1))
 # Mostly objects that lie in the index, so that it splits meanwhile.
 SIZES = [0, 100, 100_000] + [16_000] * 20
 s3, stop, acknowledged = client(os.environ["AWS_ENDPOINT_URL"]), threading.Event(), []
@@ -52,7 +57,7 @@ def read(key):
 
 def let_write():
     goal = len(acknowledged) + WRITES_BETWEEN
-    until("writes go on", lambda: len(acknowledged) >= goal or any(writer.done() for writer in writers), 120)
+    wait_until("further writes", lambda: len(acknowledged) >= goal or any(writer.done() for writer in writers))
 
 
 s3.create_bucket(Bucket="kills")
@@ -88,5 +93,7 @@ leases = json.loads(loligo("s3", "check", "--json"))["pending"]
 for at in range(0, len(listed), 1000):
     assert "Errors" not in s3.delete_objects(Bucket="kills", Delete={"Objects": [{"Key": key} for key in listed[at : at + 1000]]})
 assert json.loads(loligo("s3", "check", "--json"))["pending"] > leases
-until("the space is back", lambda: json.loads(loligo("s3", "check", "--json"))["pending"] <= leases, 60)
+began = time.monotonic()
+wait_until("the space to return", lambda: json.loads(loligo("s3", "check", "--json"))["pending"] <= leases)
+assert time.monotonic() - began < 60 * PATIENCE, "the space has returned late"
 print("--", loligo("s3", "check"))

@@ -2,20 +2,26 @@
 
 import contextlib
 import itertools
+import os
 import random
 import threading
+import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import BotoCoreError
-from gateways import Gateway, admin, client, free_port, until
-from webhooks import Webhook, attributes, s3, subscribe
+
+from harness.s3 import Gateway, admin, client, free_port
+from harness.s3_webhooks import Topic, Webhook
+from harness.wait import wait_for, wait_until
 
 ROUNDS = 6
 WRITES_BETWEEN = 400
 WRITERS = 6
+PATIENCE = int(os.environ.get("PATIENCE", 1))
 # It lies in the index, so that this splits meanwhile.
 BODY = bytes(16_000)
+s3 = client()
 stop = threading.Event()
 acknowledged = []
 
@@ -31,15 +37,15 @@ def write(number, clients):
 
 def let_write(writers):
     goal = len(acknowledged) + WRITES_BETWEEN
-    until("writes go on", lambda: len(acknowledged) >= goal or any(writer.done() for writer in writers), 120)
+    wait_until("further writes", lambda: len(acknowledged) >= goal or any(writer.done() for writer in writers))
 
 
 hook = Webhook()
 silent = Webhook(None)
 hook.rule("allow")
 silent.rule("allow")
-topic = subscribe("kills", hook.url)
-stuck = subscribe("stuck", silent.url)
+topic = Topic("kills", hook.url)
+stuck = Topic("stuck", silent.url)
 s3.put_object(Bucket="stuck", Key="key")
 
 with contextlib.ExitStack() as stack, ThreadPoolExecutor(WRITERS) as pool:
@@ -47,7 +53,7 @@ with contextlib.ExitStack() as stack, ThreadPoolExecutor(WRITERS) as pool:
     gateways = [stack.enter_context(Gateway("--metrics", metrics)), stack.enter_context(Gateway())]
     clients = [client(gateway.url) for gateway in gateways]
     clients[0].put_object(Bucket="kills", Key="first")
-    until("a delivery is counted", lambda: b'result="delivered"} 1' in urllib.request.urlopen(f"http://{metrics}/metrics").read())
+    wait_until("a counted delivery", lambda: b'result="delivered"} 1' in urllib.request.urlopen(f"http://{metrics}/metrics").read())
 
     writers = [pool.submit(write, number, clients) for number in range(WRITERS)]
     try:
@@ -62,16 +68,18 @@ with contextlib.ExitStack() as stack, ThreadPoolExecutor(WRITERS) as pool:
         writer.result()
 
 # Only the gateway of `up` is left, which has taken none of these writes.
-until("acknowledged writes are notified without a sweep", lambda: hook.notified() >= set(acknowledged), 120)
+began = time.monotonic()
+wait_until("the events of all acknowledged writes", lambda: hook.notified() >= set(acknowledged))
+assert time.monotonic() - began < 120 * PATIENCE, "they may have needed a sweep"
 admin("gc", "process", "--include-all")
-until("the queue is empty", lambda: attributes(topic)["QueuedEvents"] == "0", 120)
+wait_for("an empty queue", lambda: topic.attribute("QueuedEvents"), "0")
 
 listed = {entry["Key"] for page in s3.get_paginator("list_objects_v2").paginate(Bucket="kills") for entry in page["Contents"]}
 assert hook.notified() == listed, hook.notified() ^ listed
 assert len({record["eventId"] for record in hook.records}) == len(listed)
 shards = admin("bucket", "stats", "--bucket=kills")["num_shards"]
 assert shards > 1
-until("the silent webhook times out", lambda: "has not answered" in attributes(stuck)["LastError"])
+stuck.wait_for_error("has not answered")
 
 print(f"-- {len(acknowledged)} acknowledged writes, {len(listed)} objects in {shards} shards")
 print(f"-- {len(hook.records)} messages on {hook.connections} connections")

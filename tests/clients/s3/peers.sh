@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# MinIO and radosgw still give the responses in golden/, with which `s3/responses` compares ours.
+# MinIO and radosgw still give the responses in tests/integration/s3/golden, with which test_responses.py compares ours.
 # LOLIGO_RECORD=1 records them anew.
 # downloads
 # needs-s3-client
@@ -11,6 +11,7 @@
 # shellcheck source=tests/clients/s3/lib.sh
 . "$(dirname "$0")/lib.sh"
 STOCK=$HERE/../../bench/stock.sh
+GOLDEN=$HERE/../../integration/s3/golden
 
 # Only the download needs the host's network.
 if [ "${1:-}" != isolated ]; then
@@ -30,9 +31,9 @@ compare() {
     sleep 0.5
   done
 
-  /usr/bin/python3 "$HERE/support/transcript.py" >"$T/$1.jsonl"
-  [ -z "${LOLIGO_RECORD:-}" ] || cp "$T/$1.jsonl" "$HERE/golden"
-  diff "$HERE/golden/$1.jsonl" "$T/$1.jsonl" || die "$1 responds otherwise than recorded"
+  /usr/bin/python3 -m harness.s3_transcript >"$T/$1.jsonl"
+  [ -z "${LOLIGO_RECORD:-}" ] || cp "$T/$1.jsonl" "$GOLDEN"
+  diff "$GOLDEN/$1.jsonl" "$T/$1.jsonl" || die "$1 responds otherwise than recorded"
 }
 
 say "$("$TOOLS/minio/bin/minio" --version | sed -n 1p)"

@@ -27,7 +27,7 @@ fi
 s3_up
 
 # The issuers that the cases name get stored keys, so they are never contacted.
-TOKEN=$(python3 "$HERE/support/issuer.py" "$T" '{"iss": "'$ISSUER'", "sub": "subject", "aud": "audience", "azp": "party"}')
+TOKEN=$(python3 -m harness.s3_issuer "$T" '{"iss": "'$ISSUER'", "sub": "subject", "aud": "audience", "azp": "party"}')
 for issuer in $ISSUER http://s3-tests/example.com; do
   "$LOLIGO" s3 oidc allow "$issuer" --keys "$T/keys.json" >/dev/null
 done

@@ -23,7 +23,7 @@ tofu plan -detailed-exitcode >planned || die "a second plan has work: $(cat plan
 say "the key has what the three policies give it"
 AWS_ACCESS_KEY_ID=$(tofu output -raw access) AWS_SECRET_ACCESS_KEY=$(tofu output -raw secret) /usr/bin/python3 - <<'END'
 import os
-from gateways import client, refused
+from harness.s3 import client, refused
 
 app = client(os.environ["AWS_ENDPOINT_URL"])
 app.put_object(Bucket="site", Key="logs/one", Body=b"1")

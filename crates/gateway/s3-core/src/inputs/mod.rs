@@ -2,7 +2,7 @@
 //!
 //! The gateway checks this before any handler runs. So a handler that reads a new input needs a row in
 //! `table.rs` or `documents.rs`, and whatever S3 or Swift add later is refused until it has one.
-//! `tests/clients/s3/model.py` walks botocore's model of S3 against a gateway.
+//! `tests/integration/s3/test_model.py` walks botocore's model of S3 against a gateway.
 
 mod documents;
 mod table;

@@ -1,4 +1,5 @@
-//! Details on which real clients depend. `tests/clients/s3/responses.py` compares more with other stores.
+//! Details on which real clients depend.
+//! `tests/integration/s3/test_responses.py` compares more with other stores.
 
 use crate::rig::{Rig, element, policy, request, text};
 use s3_core::{Request, Settings, Vault};

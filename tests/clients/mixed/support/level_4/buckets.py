@@ -9,9 +9,10 @@ from contextlib import closing
 import boto3
 from botocore.config import Config
 from contents import digest, pattern
-from issuer import Signer
 from o_http import LIMIT, Cloud, same, wait
 from program import loligo, report, without
+
+from harness.s3_issuer import Signer
 
 ADDRESS = "127.0.0.1:17480"
 IDENTITY = "/identity/v3"

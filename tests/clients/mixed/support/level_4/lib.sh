@@ -29,5 +29,5 @@ up() { "$LOLIGO" up --dir "$D" --steward >/dev/null; }
 # level_4 ACTION: see main.py.
 level_4() {
   local clients=$SUPPORT/../..
-  PYTHONPATH="$SUPPORT:$clients:$clients/directory/support:$clients/s3/support" /usr/bin/python3 -B "$LEVEL_4/main.py" "$1" "$D"
+  PYTHONPATH="$SUPPORT:$clients${PYTHONPATH:+:$PYTHONPATH}" /usr/bin/python3 -B "$LEVEL_4/main.py" "$1" "$D"
 }

@@ -1,13 +1,12 @@
 """Sends the same requests to any store of S3, and notes what can be compared of each response.
 
-As a program, it prints a line of JSON for each. The environment names the store and its keys.
+As `python3 -m harness.s3_transcript`, it prints a line of JSON for each. The environment names the store and its keys.
 """
 
 import base64
 import hashlib
 import http.client
 import json
-import os
 import re
 from collections.abc import Iterator
 from urllib.parse import urlsplit
@@ -17,8 +16,10 @@ from botocore.auth import S3SigV4Auth, S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-URL = os.environ["AWS_ENDPOINT_URL"]
-KEYS = Credentials(os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"])
+from harness.s3 import Keys, default_keys, default_url
+from harness.wait import LIMIT_SECONDS
+
+ANONYMOUS: Keys = ()
 HEADERS = re.compile("etag|location|last-modified|cache-control|content-(type|range|disposition)|x-amz-(?!id-2|request-id).*")
 # Each store has its own words, users and hosts.
 IGNORED = re.compile(".*/(Message|RequestId|HostId|Resource|DisplayName)")
@@ -49,16 +50,17 @@ def leaves(element: ElementTree.Element, parent: str = "") -> Iterator[tuple[str
         yield from leaves(child, path)
 
 
-def send(name: str, line: str, body: str = "", keys: Credentials | None = KEYS, **named: str) -> dict[str, str]:
+def send(name: str, line: str, body: str = "", keys: Keys | None = None, **named: str) -> dict[str, str]:
     """Further arguments are headers. Gives the response's headers, and the texts of its XML by their paths."""
+    host = urlsplit(default_url()).netloc
     method, target = line.split(" ")
     headers = {"content-md5": md5(body)} if body.startswith("<") else {}
     headers |= {header.replace("_", "-"): value for header, value in named.items()}
-    request = AWSRequest(method, URL + target, headers=headers, data=body.encode())
-    if keys:
-        S3SigV4Auth(keys, "s3", "us-east-1").add_auth(request)
+    request = AWSRequest(method, default_url() + target, headers=headers, data=body.encode())
+    if keys != ANONYMOUS:
+        S3SigV4Auth(Credentials(*(keys or default_keys())), "s3", "us-east-1").add_auth(request)
 
-    connection = http.client.HTTPConnection(urlsplit(URL).netloc, timeout=300)
+    connection = http.client.HTTPConnection(host, timeout=LIMIT_SECONDS)
     connection.request(method, target, body.encode(), dict(request.headers))
     response = connection.getresponse()
     text = response.read().decode()
@@ -69,10 +71,12 @@ def send(name: str, line: str, body: str = "", keys: Credentials | None = KEYS, 
         facts[path] = f"{facts[path]}, {value}" if path in facts else value
 
     assert name not in responses, name
-    noted = responses[name] = {"outcome": f"{response.status} {facts.pop('/Error/Code', '')}".strip()}
+    noted = {"outcome": f"{response.status} {facts.pop('/Error/Code', '')}".strip()}
     for fact, value in sorted(facts.items()):
         if not IGNORED.fullmatch(fact):
-            noted[fact] = "*" if VOLATILE.fullmatch(fact) else value.replace(urlsplit(URL).netloc, "HOST")
+            noted[fact] = "*" if VOLATILE.fullmatch(fact) else value.replace(host, "HOST")
+
+    responses[name] = noted
     return facts
 
 
@@ -89,9 +93,9 @@ def buckets() -> None:
     send("create a second bucket", "PUT /second")
     twice("delete a bucket", "DELETE /second")
 
-    send("list without a key", "GET /plain", keys=None)
-    send("list with an unknown key", "GET /plain", keys=Credentials("unknown", "secret"))
-    send("list with a wrong secret", "GET /plain", keys=Credentials(KEYS.access_key, "wrong"))
+    send("list without a key", "GET /plain", keys=ANONYMOUS)
+    send("list with an unknown key", "GET /plain", keys=("unknown", "secret"))
+    send("list with a wrong secret", "GET /plain", keys=(default_keys()[0], "wrong"))
 
 
 def settings() -> None:
@@ -142,15 +146,15 @@ def writes() -> None:
 
     # SDKs repeat a signed URL's headers in its query.
     query = {"Content-MD5": md5(BODY), "Cache-Control": "no-cache", "x-amz-meta-checksum": "abc"}
-    link = AWSRequest("PUT", f"{URL}/plain/signed", params=query)
-    S3SigV4QueryAuth(KEYS, "s3", "us-east-1").add_auth(link)
-    line = f"PUT {link.url.removeprefix(URL)}"
-    send("put by a signed URL", line, BODY, keys=None, content_md5=md5(BODY), cache_control="no-cache")
+    link = AWSRequest("PUT", f"{default_url()}/plain/signed", params=query)
+    S3SigV4QueryAuth(Credentials(*default_keys()), "s3", "us-east-1").add_auth(link)
+    line = f"PUT {link.url.removeprefix(default_url())}"
+    send("put by a signed URL", line, BODY, keys=ANONYMOUS, content_md5=md5(BODY), cache_control="no-cache")
     send("head what a signed URL has put", "HEAD /plain/signed")
 
     statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::plain/*"}
     send("put a policy", "PUT /plain?policy", json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
-    send("put without a key", "PUT /plain/anonymous", BODY, keys=None)
+    send("put without a key", "PUT /plain/anonymous", BODY, keys=ANONYMOUS)
 
     twice("delete", "DELETE /plain/copy")
     twice("delete several", "POST /plain?delete", xml("Delete", xml("Object/Key", "reduced") + xml("Object/Key", "many")))
@@ -223,6 +227,7 @@ def versions() -> None:
 
 
 def take() -> dict[str, dict[str, str]]:
+    responses.clear()
     for chapter in (buckets, settings, writes, reads, uploads, versions):
         chapter()
     return responses

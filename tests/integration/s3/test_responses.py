@@ -6,10 +6,9 @@ that one of them gives it, or be absent at one. Anything else needs its reason i
 
 import fnmatch
 import json
-import pathlib
-import sys
+from pathlib import Path
 
-import transcript
+from harness import s3_transcript
 
 # Patterns of "REQUEST: FACT".
 DIFFERENCES = {
@@ -28,7 +27,7 @@ DIFFERENCES = {
 
 
 def recorded(peer):
-    lines = (pathlib.Path(__file__).parent / f"golden/{peer}.jsonl").read_text().splitlines()
+    lines = (Path(__file__).parent / f"golden/{peer}.jsonl").read_text().splitlines()
     return dict(map(json.loads, lines))
 
 
@@ -39,20 +38,21 @@ def differing_facts(ours, theirs):
     return [fact for fact in sorted(set().union(*alike)) if all(response.get(fact) != ours.get(fact) for response in alike)]
 
 
-peers = [recorded("minio"), recorded("radosgw")]
-responses = transcript.take()
-assert all(peer.keys() == responses.keys() for peer in peers), "record the peers again: see peers.sh"
+def test_each_response_is_that_of_a_peer_or_differs_for_a_reason(store):
+    peers = [recorded("minio"), recorded("radosgw")]
+    responses = s3_transcript.take()
+    for peer in peers:
+        assert peer.keys() == responses.keys(), "record the peers again: see tests/clients/s3/peers.sh"
 
-faults = []
-unused = set(DIFFERENCES)
-for name, ours in responses.items():
-    theirs = [peer[name] for peer in peers]
-    for fact in differing_facts(ours, theirs):
-        reasons = {pattern for pattern in DIFFERENCES if fnmatch.fnmatchcase(f"{name}: {fact}", pattern)}
-        unused -= reasons
-        if not reasons:
-            faults.append(f"{name}: {fact} is {ours.get(fact)!r}, and at the peers {[peer.get(fact) for peer in theirs]}")
+    faults = []
+    unused = set(DIFFERENCES)
+    for name, ours in responses.items():
+        theirs = [peer[name] for peer in peers]
+        for fact in differing_facts(ours, theirs):
+            reasons = {pattern for pattern in DIFFERENCES if fnmatch.fnmatchcase(f"{name}: {fact}", pattern)}
+            unused -= reasons
+            if not reasons:
+                faults.append(f"{name}: {fact} is {ours.get(fact)!r}, and at the peers {[peer.get(fact) for peer in theirs]}")
 
-faults += [f"{pattern} no longer differs" for pattern in sorted(unused)]
-print(f"{len(responses)} requests, {sum(map(len, responses.values()))} facts")
-sys.exit("\n".join(faults) or None)
+    assert not faults, "\n".join(faults)
+    assert not unused, "these no longer differ"

@@ -1,16 +1,12 @@
-"""A webhook on loopback, and the calls that lead a bucket's events to it."""
+"""A webhook on loopback, and a topic that leads a bucket's events to it."""
 
 import json
-import os
 import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-import boto3
-from gateways import admin, client
-
-s3 = client(os.environ["AWS_ENDPOINT_URL"])
-sns = boto3.client("sns", "default", endpoint_url=os.environ["AWS_ENDPOINT_URL"])
+from harness.s3 import admin, client, service_client
+from harness.wait import wait_until
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -55,27 +51,44 @@ class Webhook(ThreadingHTTPServer):
         self.connections = 0
         self.requests: list[tuple[str, str | None]] = []
         self.records: list[dict] = []
+        self.networks_with_rules: set[str] = set()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def handle_error(self, request: object, client_address: object) -> None:
         """A gateway that is killed breaks its connections."""
 
-    def rule(self, verb: str) -> None:
-        admin("webhook", verb, "--network=127.0.0.1", f"--port={self.server_port}")
+    def rule(self, verb: str, network: str = "127.0.0.1") -> None:
+        """The operator's rule for its port."""
+        admin("webhook", verb, "--network", network, "--port", self.server_port)
+        self.networks_with_rules.add(network)
 
     def notified(self) -> set[str]:
         return {record["s3"]["object"]["key"] for record in self.records}
 
+    def __exit__(self, *_: object) -> None:
+        for network in self.networks_with_rules:
+            admin("webhook rm --network", network, "--port", self.server_port)
 
-def subscribe(name: str, url: str) -> str:
-    """Makes a topic and a bucket of this name, and gives the topic's ARN."""
-    arn = sns.create_topic(Name=name, Attributes={"push-endpoint": url, "retry_sleep_duration": "1"})["TopicArn"]
-    entries = [{"Id": "new", "TopicArn": arn, "Events": ["s3:ObjectCreated:*"]}]
-    s3.create_bucket(Bucket=name)
-    s3.put_bucket_notification_configuration(Bucket=name, NotificationConfiguration={"TopicConfigurations": entries})
-    assert s3.get_bucket_notification_configuration(Bucket=name)["TopicConfigurations"] == entries
-    return arn
+        self.shutdown()
+        self.server_close()
 
 
-def attributes(arn: str) -> dict[str, str]:
-    return sns.get_topic_attributes(TopicArn=arn)["Attributes"]
+class Topic:
+    """Makes a topic and a bucket of one name. The bucket's new objects are notified to the URL."""
+
+    def __init__(self, name: str, url: str) -> None:
+        self.name = name
+        self.sns = service_client("sns", region_name="default")
+        self.arn = self.sns.create_topic(Name=name, Attributes={"push-endpoint": url, "retry_sleep_duration": "1"})["TopicArn"]
+
+        entries = [{"Id": "new", "TopicArn": self.arn, "Events": ["s3:ObjectCreated:*"]}]
+        s3 = client()
+        s3.create_bucket(Bucket=name)
+        s3.put_bucket_notification_configuration(Bucket=name, NotificationConfiguration={"TopicConfigurations": entries})
+        assert s3.get_bucket_notification_configuration(Bucket=name)["TopicConfigurations"] == entries
+
+    def attribute(self, name: str) -> str:
+        return self.sns.get_topic_attributes(TopicArn=self.arn)["Attributes"][name]
+
+    def wait_for_error(self, reason: str) -> None:
+        wait_until(f"{self.name} to fail with {reason!r}", lambda: reason in self.attribute("LastError"))

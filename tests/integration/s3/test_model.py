@@ -7,17 +7,18 @@ An input that does neither must be in HARMLESS.
 import copy
 import http.client
 import itertools
-import os
 import re
-import sys
 from dataclasses import dataclass, field
 from urllib.parse import urlencode, urlsplit
 from xml.etree import ElementTree
 
 import botocore.session
+import pytest
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
+
+from harness.s3 import default_keys, default_url, service_client
 
 HARMLESS = {
     "x-amz-request-payer": "no bucket charges for requests",
@@ -91,11 +92,7 @@ WITHOUT_BODY = re.compile(
 # AWS serves these at other hosts. Here their requests cannot be told from ListBuckets and a form.
 ELSEWHERE = {"ListDirectoryBuckets", "WriteGetObjectResponse"}
 
-URL = os.environ["AWS_ENDPOINT_URL"]
 MODEL = botocore.session.get_session().get_service_model("s3")
-SIGNER = S3SigV4Auth(Credentials(os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]), "s3", "us-east-1")
-CONNECTION = http.client.HTTPConnection(urlsplit(URL).netloc)
-NEW_BUCKETS = (f"/model-{number}" for number in itertools.count())
 
 
 @dataclass
@@ -106,36 +103,6 @@ class Request:
     headers: dict = field(default_factory=dict)
     body: str = ""
 
-    def send(self):
-        """The status, the headers as text, and the body."""
-        target = f"{self.path}?{urlencode(self.query)}"
-        signed = AWSRequest(self.method, URL + target, headers=self.headers, data=self.body.encode())
-        SIGNER.add_auth(signed)
-        CONNECTION.request(self.method, target, self.body.encode(), dict(signed.headers))
-        response = CONNECTION.getresponse()
-        return response.status, str(response.headers), response.read().decode()
-
-    def succeed(self):
-        status, _, body = self.send()
-        assert status < 300, (self, body)
-        assert "<Error>" not in body, (self, body)
-        return body
-
-
-def upload_part(created):
-    """Gives a new upload its part, and returns its id."""
-    upload = re.search("<UploadId>(.*?)<", created)[1]
-    Request("PUT", "/model/key", {"uploadId": upload, "partNumber": 1}, body="payload").succeed()
-    return upload
-
-
-def plain_request(name):
-    operation = MODEL.operation_model(name)
-    path, _, query = operation.http["requestUri"].partition("?")
-    selectors = dict(pair.partition("=")[::2] for pair in query.split("&") if pair)
-    path = path.replace("{Bucket}", "model").replace("{Key+}", "key")
-    return Request(operation.http["method"], path, selectors, body=BODIES.get(name, ""))
-
 
 def setter_of(name):
     """The operation that puts what this one reads or deletes, if that is implemented."""
@@ -143,44 +110,89 @@ def setter_of(name):
     return setter if setter != name and setter in BODIES else None
 
 
-def working_request(name):
-    """A request of this operation that will succeed."""
-    request = plain_request(name)
-    members = MODEL.operation_model(name).input_shape.members if MODEL.operation_model(name).input_shape else {}
-    if "Key" in members:
-        Request("PUT", "/model/key", body="payload").succeed()
-    if setter_of(name):
-        plain_request(setter_of(name)).succeed()
-
-    if "UploadId" in members:
-        request.query["uploadId"] = upload_part(Request("POST", "/model/key", {"uploads": ""}).succeed())
-    if name.startswith("UploadPart"):
-        request.query["partNumber"] = 1
-    if "CopySource" in members:
-        request.headers["x-amz-copy-source"] = "model/key"
-    if name == "CopyObject":
-        request.headers |= {"x-amz-metadata-directive": "REPLACE", "x-amz-tagging-directive": "REPLACE"}
-    if name == "GetObjectAttributes":
-        request.headers["x-amz-object-attributes"] = "ETag"
-    if name in ("CreateBucket", "DeleteBucket"):
-        request.path = next(NEW_BUCKETS)
-    if name == "DeleteBucket":
-        Request("PUT", request.path).succeed()
-    return request
+OPERATIONS = set(MODEL.operation_names) - ELSEWHERE
+IMPLEMENTED = {name for name in OPERATIONS if name in BODIES or setter_of(name) or WITHOUT_BODY.fullmatch(name)}
 
 
-def stored_result(name, request, response_body):
-    """What reads show after a change."""
-    if name == "CreateMultipartUpload":
-        Request("POST", request.path, {"uploadId": upload_part(response_body)}, body=BODIES["CompleteMultipartUpload"]).succeed()
+class Bucket:
+    """A new bucket with object lock, and one connection for all requests about it."""
 
-    if name == "CreateBucket":
-        queries = [{"location": ""}, {"tagging": ""}]
-    elif name in ("PutObject", "CopyObject", "CreateMultipartUpload"):
-        queries = [{}, {"tagging": ""}]
-    else:
-        queries = [request.query] if name.startswith("Put") else []
-    return str([Request("GET", request.path, query).send() for query in queries])
+    def __init__(self, name):
+        self.name = name
+        self.new_buckets = (f"/{name}-{number}" for number in itertools.count())
+        self.connection = http.client.HTTPConnection(urlsplit(default_url()).netloc)
+        self.signer = S3SigV4Auth(Credentials(*default_keys()), "s3", "us-east-1")
+
+        self.succeed(Request("PUT", f"/{name}", headers={"x-amz-bucket-object-lock-enabled": "true"}))
+        self.succeed(Request("PUT", f"/{name}/key", body="payload"))
+
+    def send(self, request):
+        """The status, the headers as text, and the body."""
+        target = f"{request.path}?{urlencode(request.query)}"
+        signed = AWSRequest(request.method, default_url() + target, headers=request.headers, data=request.body.encode())
+        self.signer.add_auth(signed)
+
+        self.connection.request(request.method, target, request.body.encode(), dict(signed.headers))
+        response = self.connection.getresponse()
+        return response.status, str(response.headers), response.read().decode()
+
+    def succeed(self, request):
+        status, _, body = self.send(request)
+        assert status < 300, (request, body)
+        assert "<Error>" not in body, request
+        return body
+
+    def upload_part(self, created):
+        """Gives a new upload its part, and returns its id."""
+        upload = re.search("<UploadId>(.*?)<", created)[1]
+        self.succeed(Request("PUT", f"/{self.name}/key", {"uploadId": upload, "partNumber": 1}, body="payload"))
+        return upload
+
+    def plain_request(self, name):
+        operation = MODEL.operation_model(name)
+        path, _, query = operation.http["requestUri"].partition("?")
+        selectors = dict(pair.partition("=")[::2] for pair in query.split("&") if pair)
+        path = path.replace("{Bucket}", self.name).replace("{Key+}", "key")
+        return Request(operation.http["method"], path, selectors, body=BODIES.get(name, ""))
+
+    def working_request(self, name):
+        """A request of this operation that will succeed."""
+        request = self.plain_request(name)
+        members = MODEL.operation_model(name).input_shape.members if MODEL.operation_model(name).input_shape else {}
+        if "Key" in members:
+            self.succeed(Request("PUT", f"/{self.name}/key", body="payload"))
+        if setter_of(name):
+            self.succeed(self.plain_request(setter_of(name)))
+
+        if "UploadId" in members:
+            request.query["uploadId"] = self.upload_part(self.succeed(Request("POST", f"/{self.name}/key", {"uploads": ""})))
+        if name.startswith("UploadPart"):
+            request.query["partNumber"] = 1
+        if "CopySource" in members:
+            request.headers["x-amz-copy-source"] = f"{self.name}/key"
+        if name == "CopyObject":
+            request.headers |= {"x-amz-metadata-directive": "REPLACE", "x-amz-tagging-directive": "REPLACE"}
+        if name == "GetObjectAttributes":
+            request.headers["x-amz-object-attributes"] = "ETag"
+        if name in ("CreateBucket", "DeleteBucket"):
+            request.path = next(self.new_buckets)
+        if name == "DeleteBucket":
+            self.succeed(Request("PUT", request.path))
+        return request
+
+    def stored_result(self, name, request, response_body):
+        """What reads show after a change."""
+        if name == "CreateMultipartUpload":
+            upload = {"uploadId": self.upload_part(response_body)}
+            self.succeed(Request("POST", request.path, upload, body=BODIES["CompleteMultipartUpload"]))
+
+        if name == "CreateBucket":
+            queries = [{"location": ""}, {"tagging": ""}]
+        elif name in ("PutObject", "CopyObject", "CreateMultipartUpload"):
+            queries = [{}, {"tagging": ""}]
+        else:
+            queries = [request.query] if name.startswith("Put") else []
+        return str([self.send(Request("GET", request.path, query)) for query in queries])
 
 
 def element_paths(shape, path):
@@ -236,40 +248,45 @@ def is_harmless(operation, name):
     return "/".join(name.split("/")[-2:]) in HARMLESS
 
 
-def dropped_inputs(operation):
-    request = working_request(operation)
-    for place, name in inputs_of(operation):
-        status, headers, body = with_input(request, place, name).send()
-        assert status != 500, (operation, name, body)
+@pytest.fixture(scope="module")
+def topic(store):
+    """The one that NOTIFICATION names."""
+    service_client("sns", region_name="default").create_topic(Name="model")
+
+
+def test_the_walk_finds_the_models_inputs():
+    assert sum(len(list(inputs_of(operation))) for operation in IMPLEMENTED) > 400
+
+
+@pytest.mark.parametrize("operation", sorted(IMPLEMENTED))
+def test_no_input_is_dropped(topic, name, operation):
+    bucket = Bucket(name)
+    request = bucket.working_request(operation)
+
+    dropped = []
+    for place, wire_name in inputs_of(operation):
+        status, headers, body = bucket.send(with_input(request, place, wire_name))
+        assert status != 500, (wire_name, body)
         if status >= 300 or "<Error>" in body:
             continue
 
         if request.method in ("GET", "HEAD"):
-            plain_status, _, plain_body = request.send()
+            plain_status, _, plain_body = bucket.send(request)
             has_effect = MARK in headers or (status, body) != (plain_status, plain_body)
         else:
-            has_effect = MARK in body + stored_result(operation, request, body)
-            request = working_request(operation)
-        if not has_effect and not is_harmless(operation, name):
-            yield name
+            has_effect = MARK in body + bucket.stored_result(operation, request, body)
+            request = bucket.working_request(operation)
+        if not has_effect and not is_harmless(operation, wire_name):
+            dropped.append(wire_name)
 
+    assert dropped == []
     # So each refusal above was for its input.
-    request.succeed()
+    bucket.succeed(request)
 
 
-Request("PUT", "/model", headers={"x-amz-bucket-object-lock-enabled": "true"}).succeed()
-botocore.session.get_session().create_client("sns", "default", endpoint_url=URL).create_topic(Name="model")
-faults = []
-count = 0
-for operation in sorted(set(MODEL.operation_names) - ELSEWHERE):
-    if operation in BODIES or setter_of(operation) or WITHOUT_BODY.fullmatch(operation):
-        faults += [f"{operation} drops {name}" for name in dropped_inputs(operation)]
-        count += len(list(inputs_of(operation)))
-    elif operation == "GetBucketReplication":
-        assert "ReplicationConfigurationNotFoundError" in plain_request(operation).send()[2]
-    elif plain_request(operation).send()[0] != 501:
-        faults.append(f"{operation} is taken for another operation")
+def test_no_other_operation_is_taken_for_an_implemented_one(store, name):
+    bucket = Bucket(name)
+    assert "ReplicationConfigurationNotFoundError" in bucket.send(bucket.plain_request("GetBucketReplication"))[2]
 
-print(f"botocore {botocore.__version__}: {len(MODEL.operation_names)} operations, {count} inputs of the implemented ones")
-assert count > 400
-sys.exit("\n".join(faults) or None)
+    for operation in sorted(OPERATIONS - IMPLEMENTED - {"GetBucketReplication"}):
+        assert bucket.send(bucket.plain_request(operation))[0] == 501, operation
