@@ -7,14 +7,14 @@ The cost is the CPU time of the importer and of the cloud. A figure is the media
 
 import os
 import resource
-import shutil
 import statistics
 import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, "tests/clients/import/support")
-from mock_site import Site, Target  # noqa: E402
+sys.path.insert(0, "tests")
+from harness.cluster import Cluster  # noqa: E402
+from harness.mock_site import IMPORT, Site, Target  # noqa: E402
 
 HOME, ROUNDS = Path(sys.argv[1]), 3
 
@@ -26,12 +26,12 @@ def cpu_seconds(cloud):
 
 def measure(site):
     site.serve(HOME)
-    target = Target(HOME / "c", site)
-    began, used = time.monotonic(), cpu_seconds(target.pid())
-    target.run("openstack clouds.yaml --hashes hashes")
-    figures = time.monotonic() - began, cpu_seconds(target.pid()) - used
-    target.down()
-    shutil.rmtree(target.folder)
+    cluster = Cluster(HOME / "c")
+    target = Target.create(cluster, site)
+    began, used = time.monotonic(), cpu_seconds(cluster.pid("cloud"))
+    target.run(IMPORT)
+    figures = time.monotonic() - began, cpu_seconds(cluster.pid("cloud")) - used
+    cluster.remove()
     return figures
 
 

@@ -9,6 +9,6 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/cloud/api/lib.sh
 . "$HERE/api/lib.sh"
 
-fake_cloud_up <"$HERE/support/tempest_cloud.conf"
+fake_cloud_up <"$HERE/../../harness/tempest/cloud.conf"
 PYTHONPATH=$PYTHONPATH:$HERE/support LOLIGO=$LOLIGO /usr/bin/python3 -B "$HERE/interruptions.py" "$D" "$T" "$@"
 say ok

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Debian's tempest against a cloud with a fake hypervisor: see tempest_run.py.
-# Without arguments it runs a part of each service; with LOLIGO_LONG=1 all tests of the six groups.
+# Debian's tempest against a cloud with a fake hypervisor: see tests/harness/tempest/__main__.py.
+# Without arguments it runs all tests of the six groups.
 # loligo-only
 # needs-tempest
 # limit-seconds: 900
@@ -10,12 +10,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/cloud/api/lib.sh
 . "$HERE/api/lib.sh"
 
-say "the judge fails on planted faults"
-/usr/bin/python3 -B "$HERE/api/suite_test.py"
-
-fake_cloud_up <"$HERE/support/tempest_cloud.conf"
-if [ $# = 0 ]; then
-  if [ -n "${LOLIGO_LONG:-}" ]; then set -- identity image volume compute network trunk; else set -- "$HERE/support/tempest_short.txt" trunk; fi
-fi
-/usr/bin/python3 -B "$HERE/tempest_run.py" "$D" "$@"
+fake_cloud_up <"$HERE/../../harness/tempest/cloud.conf"
+[ $# != 0 ] || set -- identity image volume compute network trunk
+/usr/bin/python3 -B -m harness.tempest "$D" "$@"
 say ok

@@ -5,11 +5,11 @@ import sys
 import time
 from pathlib import Path
 
-from corp import ACTIVE_DIRECTORY, LOCK, OPENLDAP, Operator
-from directories import PASSWORD, Samba, Slapd, bulk_names, make_certificate
 from o_http import same, wait
 
 from harness.browser import chromium
+from harness.corp import ACTIVE_DIRECTORY, LOCK, OPENLDAP, Operator
+from harness.directories import PASSWORD, Samba, Slapd, bulk_names, make_certificate
 
 FOLDER, SCRATCH = map(Path, sys.argv[1:3])
 BULK = int(os.environ.get("DIRECTORY_USERS", "5000"))

@@ -11,9 +11,11 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from corp import LOCK, OPENLDAP, V3, Operator
-from directories import PASSWORD, READER_PASSWORD, SUFFIX, Slapd, free_port, ldif, make_certificate, run
 from o_http import same, wait
+
+from harness.corp import LOCK, OPENLDAP, V3, Operator
+from harness.directories import PASSWORD, READER_PASSWORD, SUFFIX, Slapd, free_port, ldif, make_certificate
+from harness.process import run
 
 FOLDER, SCRATCH = map(Path, sys.argv[1:])
 make_certificate(SCRATCH)
@@ -131,7 +133,7 @@ print("-- a second factor")
 new1 = operator.log_in("new1")[1]
 secret = b"twenty bytes of key."
 enroll = {"secret": base64.b32encode(secret).decode(), "passcode": passcode(secret)}
-path = f"{V3}/users/{new1.answer['token']['user']['id']}/totp"
+path = f"{V3}/users/{new1.user}/totp"
 same([new1.ask("PUT", path, enroll | {"password": password})[0] for password in ["wrong", PASSWORD]], [400, 204])
 operator.directory("sync", "corp")
 same(operator.status("new1"), 401)

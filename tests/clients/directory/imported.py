@@ -4,10 +4,12 @@ import hashlib
 import sys
 from pathlib import Path
 
-from corp import OPENLDAP, Operator
-from directories import Slapd, make_certificate
-from mock_site import Site, Target
 from o_http import same
+
+from harness.cluster import Cluster
+from harness.corp import OPENLDAP, Operator
+from harness.directories import Slapd, make_certificate
+from harness.mock_site import IMPORT, Site, Target
 
 HOME = Path(sys.argv[1])
 CORP = "7d1c0a5b3e6f4a29b8c4d2e1f0a9b8c7"
@@ -51,7 +53,7 @@ class LdapSite(Site):
 
 def run_import():
     (HOME / "hashes").write_text("somebody-else\t$2b$\n")
-    return target.run("openstack clouds.yaml --hashes hashes")
+    return target.run(IMPORT)
 
 
 make_certificate(HOME)
@@ -59,24 +61,24 @@ slapd = Slapd(HOME, "ldap1")
 slapd.add(slapd.person("j.doe"))
 site = LdapSite()
 site.serve(HOME)
-target = Target(HOME / "a", site)
+target = Target.create(Cluster(HOME / "a"), site)
 report = run_import()
 assert "cloud directory apply" in report, f"FAILED: the import does not say how ann logs in: {report}"
 
-operator = Operator(target.folder, HOME)
+operator = Operator(target.cluster.dir, HOME)
 options = OPENLDAP | {"url": slapd.url, "user_id_attribute": "uid", "group_id_attribute": "cn"}
 assert "none of the 3 users" in operator.apply(options | {"user_id_attribute": "entryUUID"}, code=1)
 operator.apply(options)
 assert "groups would get other ids" in operator.apply(options | {"group_id_attribute": "entryUUID"}, code=1)
 for slip in "default", "CORP":
     assert "but one named" in operator.apply(options, slip, code=1)
-same(operator.log_in("ann", project=site.shop)[1].answer["token"]["user"]["id"], public_id("user", "ann"))
+same(operator.log_in("ann", project=site.shop)[1].user, public_id("user", "ann"))
 same([operator.status("eve", project=project) for project in [site.lab, site.shop]], [201, 401])
 same(operator.all("users")["left (removed)"]["enabled"], False)
 
 assert "backward_compatible_ids" in operator.apply(options, "Default", code=1)
 operator.apply(options | {"backward_compatible_ids": True}, "Default")
-same(operator.log_in("j.doe", project=site.lab, domain="Default")[1].answer["token"]["user"]["id"], "j.doe")
+same(operator.log_in("j.doe", project=site.lab, domain="Default")[1].user, "j.doe")
 
 print("-- a later run brings the role of a user whom the directory has brought first")
 site.person("bob")

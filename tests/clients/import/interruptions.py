@@ -7,10 +7,12 @@ from collections import Counter
 from contextlib import contextmanager
 from pathlib import Path
 
-from mock_site import LOLIGO, Site, Target
-from o_http import Cloud, same
+from o_http import same
 
+from harness.built import LOLIGO
+from harness.cluster import Cluster
 from harness.lockstep import Lockstep, pause, paused
+from harness.mock_site import IMPORT, Site, Target
 from harness.process import kill
 
 HOME = Path(sys.argv[1])
@@ -51,7 +53,7 @@ def check_nothing_is_lost():
     same(statuses().total(), SERVERS)
     same(len(cloud.ok("GET", f"{cloud.paths['volume']}?all_tenants=1")["volumes"]), SERVERS)
     for pool, images in site.images.items():
-        listed = subprocess.check_output([LOLIGO, "rbd", "-c", target.folder / "ceph.conf", "ls", pool], text=True)
+        listed = subprocess.check_output([LOLIGO, "rbd", "-c", cluster.conf, "ls", pool], text=True)
         same(sorted(listed.split()), sorted(images))
 
 
@@ -70,22 +72,23 @@ def stopping_the_source():
 
 def kill_both_when(what, is_reached, words):
     """Runs a command in lockstep with the cloud, kills both, and starts the cloud again."""
-    with paused(target.pid()):
+    with paused(cluster.pid("cloud")):
         process = target.start(words)
         pause(process.pid)
-    with Lockstep(target.pid(), process.pid) as steps:
+    with Lockstep(cluster.pid("cloud"), process.pid) as steps:
         steps.until(what, is_reached)
         process.kill()
-        kill(target.pid())
+        kill(cluster.pid("cloud"))
     process.communicate()
-    target.up()
+    cluster.up()
 
 
 site = Site(SERVERS)
 site.serve(HOME)
-target = Target(HOME / "cloud", site)
-target.run("openstack clouds.yaml --hashes hashes")
-cloud = Cloud(target.folder)
+cluster = Cluster(HOME / "cloud")
+target = Target.create(cluster, site)
+target.run(IMPORT)
+cloud = target.admin()
 UNITS = waiting()
 RECORDS = uncommitted()
 

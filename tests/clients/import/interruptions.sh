@@ -10,5 +10,5 @@ here=$(cd "$(dirname "$0")" && pwd)
 home=$(mktemp -d /tmp/mock.XXXXXX)
 trap '"$LOLIGO" down --dir "$home/cloud" >/dev/null 2>&1 || :; rm -rf "$T" "$home"' EXIT
 unset CEPH_CONF
-PYTHONPATH=$here/support:$here/..${PYTHONPATH:+:$PYTHONPATH} /usr/bin/python3 -B "$here/interruptions.py" "$home"
+PYTHONPATH=$here/..${PYTHONPATH:+:$PYTHONPATH} /usr/bin/python3 -B "$here/interruptions.py" "$home"
 say ok

@@ -7,9 +7,8 @@ import os
 import sys
 import time
 from pathlib import Path
-from types import SimpleNamespace
 
-from mock_site import Site, Target
+from harness.mock_site import Site
 
 NAMES = {"p0": "shop", "s0": "web", "s1": "db"}
 
@@ -19,9 +18,7 @@ for records in site.lists.values():
         if record.get("name") in NAMES:
             record["name"] = NAMES[record["name"]]
 
-# A Target would start a cluster of its own. The guide's runs already, and only lacks the images.
-Target.add_images(SimpleNamespace(folder=sys.argv[1]), site)
-
+site.add_images(Path(sys.argv[1], "ceph.conf"))
 site.serve(Path.cwd())
 print(os.getpid(), flush=True)
 time.sleep(3600)

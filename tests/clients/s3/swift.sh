@@ -12,7 +12,7 @@
 # shellcheck source=tests/clients/cloud/api/lib.sh
 . "$HERE/../cloud/api/lib.sh"
 
-fake_cloud_up <"$HERE/../cloud/support/tempest_cloud.conf"
+fake_cloud_up <"$HERE/../../harness/tempest/cloud.conf"
 export CEPH_CONF=$D/ceph.conf
 s3_up
 # shellcheck source=/dev/null
@@ -76,6 +76,6 @@ same "$(rclone ls :swift:)" "" "objects and segments after the purges"
 grep -q SwiftPostBulkDelete "$D/log/s3-access.log" || die "swift has not deleted in bulk"
 
 say tempest
-/usr/bin/python3 -B "$HERE/../cloud/tempest_run.py" "$D" object_storage
+/usr/bin/python3 -B -m harness.tempest "$D" object_storage
 s3_is_clean
 say ok

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A member's day on the web page with a real guest, its console and its log: see member.py.
+# A member's day on the web page with a real guest, its console and its log: see console.py.
 # loligo-only
 # needs-browser
 # needs-libvirt
@@ -17,5 +17,5 @@ unset CEPH_CONF
 # The member uploads this image anew.
 # shellcheck source=/dev/null
 (. "$D/openrc" && openstack image save --file "$T/disk.raw" tiny)
-LOLIGO_LONG='' PATIENCE=$((4 * PATIENCE)) "$BROWSER_PYTHON" -B "$HERE/member.py" "$D" "$T" "$T/disk.raw"
+"$BROWSER_PYTHON" -B "$HERE/console.py" "$D" "$T/disk.raw"
 say ok

@@ -9,7 +9,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/cloud/api/lib.sh
 . "$HERE/lib.sh"
 
-fake_cloud_up <"$HERE/../support/tempest_cloud.conf"
+fake_cloud_up <"$HERE/../../../harness/tempest/cloud.conf"
 "$LOLIGO" up --dir "$D" --s3 >/dev/null
 # The fake hosts of `up` offer no consoles, so the agent starts again with them.
 agent=$(cat "$D/run/agent.pid")

@@ -12,8 +12,9 @@ import time
 import types
 import unittest
 
-from suite import Group, flatten, judge, name_of
 from tenants import add_private_network, furnish
+
+from harness.suite import Group, flatten, judge, name_of
 
 PACKAGE = "openstack.tests.functional"
 # The least passes of each group, in a run without a pattern.

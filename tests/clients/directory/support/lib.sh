@@ -4,7 +4,6 @@
 . "$HERE/../cloud/api/lib.sh"
 
 unset "${!OS_@}" http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
-PYTHONPATH=$PYTHONPATH:$HERE/support:$HERE/../web:$HERE/../import/support
 PATH=$PATH:/usr/sbin
 QUICK_HASHES=$'[identity]\npassword_hash_rounds = 4'
 export QUICK_HASHES

@@ -6,10 +6,12 @@ import tempfile
 from pathlib import Path
 
 from contents import digest, pattern
-from corp import OPENLDAP, Operator
-from directories import Slapd, make_certificate, run
 from o_http import Cloud, same, wait
 from program import loligo, report, without
+
+from harness.corp import OPENLDAP, Operator
+from harness.directories import Slapd, make_certificate
+from harness.process import run
 
 LBAAS, NETWORK, KEYS = "/load-balancer/v2/lbaas", "/network/v2.0", "/key-manager/v1"
 STATUSES = {"status", "operating_status", "provisioning_status"}

@@ -11,8 +11,10 @@ import shutil
 import signal
 import socket
 import subprocess
+from pathlib import Path
 
-from o_http import wait
+from harness.process import Word, run
+from harness.wait import wait_until
 
 SUFFIX = "dc=example,dc=com"
 PASSWORD = "Tr0ub4dor&3-ü"
@@ -21,13 +23,7 @@ READER_PASSWORD = 'R3ader #1; "x", \\ $$y'
 MEMBERS = {"web": ["ann", "engineers"], "engineers": ["web"], "cloud-users": ["engineers", "bob"]}
 
 
-def run(*words, text=None):
-    done = subprocess.run(list(map(str, words)), input=text, text=True, capture_output=True)
-    assert done.returncode == 0, f"FAILED: {words}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
-    return done.stdout
-
-
-def make_certificate(folder):
+def make_certificate(folder: Path) -> None:
     """A CA, and its certificate for the first three loopback addresses."""
     key = ["-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
     run("openssl", "req", "-x509", *key, "-subj", "/CN=ca", "-keyout", folder / "ca.key", "-out", folder / "corp-ca.pem")
@@ -37,42 +33,44 @@ def make_certificate(folder):
     (folder / "ldap-password").write_text(READER_PASSWORD + "\r\n")
 
 
-def free_port():
+def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         return probe.getsockname()[1]
 
 
-def ldif(dn, **attributes):
-    def line(name, value):
+def ldif(dn: str, **attributes: str | bytes | list[str]) -> str:
+    def line(name: str, value: str | bytes) -> str:
         return f"{name}:: {base64.b64encode(value if isinstance(value, bytes) else value.encode()).decode()}\n"
 
     lists = {name: values if isinstance(values, list) else [values] for name, values in attributes.items()}
     return line("dn", dn) + "".join(line(name, value) for name, values in lists.items() for value in values) + "\n"
 
 
-def bulk_names(count):
+def bulk_names(count: int) -> list[str]:
     return [f"user{n:04}" for n in range(count)]
 
 
 class Daemon:
-    process = None
+    folder: Path
+    process: subprocess.Popen[bytes]
 
-    def launch(self, words, address):
-        with open(self.folder / "output", "a") as output:
+    def launch(self, words: list[Word], address: tuple[str, int]) -> None:
+        log = self.folder / "output.log"
+        with open(log, "a") as output:
             self.process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=output, stderr=output, process_group=0)
         atexit.register(self.kill)
 
-        def listens():
-            assert self.process.poll() is None, f"FAILED: {words[0]} ends: {(self.folder / 'output').read_text()[-2000:]}"
+        def listens() -> bool:
+            assert self.process.poll() is None, f"{words[0]} has ended: {log.read_text()[-2000:]}"
             with socket.socket() as probe:
                 return probe.connect_ex(address) == 0
 
-        wait(f"{words[0]} listening", listens, True)
+        wait_until(f"{words[0]} to listen", listens)
 
-    def signal(self, number):
+    def signal(self, number: int) -> None:
         os.killpg(self.process.pid, number)
 
-    def kill(self):
+    def kill(self) -> None:
         if self.process.poll() is None:
             self.signal(signal.SIGKILL)
             self.process.wait()
@@ -82,13 +80,16 @@ class Slapd(Daemon):
     """It sends at most 500 entries for a search. Only its reader can page beyond that."""
 
     READER = f"cn=cloud,{SUFFIX}"
-    PEOPLE, GROUPS = f"ou=people,{SUFFIX}", f"ou=groups,{SUFFIX}"
+    PEOPLE = f"ou=people,{SUFFIX}"
+    GROUPS = f"ou=groups,{SUFFIX}"
 
-    def __init__(self, scratch, name, bulk=0, replica_of=None):
+    def __init__(self, scratch: Path, name: str, bulk: int = 0, replica_of: "Slapd | None" = None) -> None:
         self.folder = scratch / name
         (self.folder / "db").mkdir(parents=True)
-        self.port, self.tls_port = free_port(), free_port()
-        self.plain_url, self.url = f"ldap://127.0.0.1:{self.port}", f"ldaps://127.0.0.1:{self.tls_port}"
+        self.port = free_port()
+        self.tls_port = free_port()
+        self.plain_url = f"ldap://127.0.0.1:{self.port}"
+        self.url = f"ldaps://127.0.0.1:{self.tls_port}"
 
         self.conf = self.folder / "slapd.conf"
         schemas = "".join(f"include /etc/ldap/schema/{name}.schema\n" for name in ["core", "cosine", "inetorgperson", "nis"])
@@ -109,26 +110,27 @@ rootpw root
 index objectClass,uid,member,entryUUID eq
 limits dn.exact="{self.READER}" size.prtotal=unlimited
 """)
-        content = run("slapcat", "-f", replica_of.conf) if replica_of else self.company(bulk)
-        run("slapadd", "-q", "-f", self.conf, text=content)
+        content = run("/usr/sbin/slapcat -f", replica_of.conf) if replica_of else self.company(bulk)
+        run("/usr/sbin/slapadd -q -f", self.conf, stdin=content)
         self.start()
 
-    def start(self):
-        self.launch(["slapd", "-d", "0", "-f", self.conf, "-h", f"{self.plain_url} {self.url}"], ("127.0.0.1", self.tls_port))
+    def start(self) -> None:
+        urls = f"{self.plain_url} {self.url}"
+        self.launch(["/usr/sbin/slapd", "-d", "0", "-f", self.conf, "-h", urls], ("127.0.0.1", self.tls_port))
 
-    def dn(self, name):
+    def dn(self, name: str) -> str:
         return f"cn={name},{self.GROUPS}" if name in MEMBERS or name.startswith("cloud-") else f"uid={name},{self.PEOPLE}"
 
-    def person(self, name, **more):
+    def person(self, name: str, **more: str) -> str:
         fields = {"uid": name, "cn": name, "sn": name, "mail": "who@example.com", "userPassword": PASSWORD} | more
         return ldif(self.dn(name), objectClass="inetOrgPerson", **fields)
 
-    def group(self, name, members):
+    def group(self, name: str, members: list[str]) -> str:
         # A DN's case and spaces do not count.
         dns = [self.dn(member).upper().replace(",", ", ") for member in members]
         return ldif(self.dn(name), objectClass="groupOfNames", cn=name, member=dns)
 
-    def company(self, bulk):
+    def company(self, bulk: int) -> str:
         groups = MEMBERS | ({"cloud-all": bulk_names(bulk)} if bulk else {})
         return "".join([
             ldif(SUFFIX, objectClass="domain", dc="example"),
@@ -140,16 +142,16 @@ limits dn.exact="{self.READER}" size.prtotal=unlimited
             *(self.group(name, members) for name, members in groups.items()),
         ])
 
-    def tool(self, name, *words, text=None):
-        return run(name, "-x", "-H", self.plain_url, "-D", f"cn=root,{SUFFIX}", "-w", "root", *words, text=text)
+    def tool(self, name: str, *words: Word, text: str = "") -> str:
+        return run(name, "-x", "-H", self.plain_url, "-D", f"cn=root,{SUFFIX}", "-w", "root", *words, stdin=text)
 
-    def add(self, *entries):
+    def add(self, *entries: str) -> None:
         self.tool("ldapadd", text="".join(entries))
 
-    def delete(self, name):
+    def delete(self, name: str) -> None:
         self.tool("ldapdelete", self.dn(name))
 
-    def replace(self, dn, attribute, *values):
+    def replace(self, dn: str, attribute: str, *values: str) -> None:
         lines = "".join(f"{attribute}: {value}\n" for value in values)
         self.tool("ldapmodify", text=f"dn: {dn}\nchangetype: modify\nreplace: {attribute}\n{lines}")
 
@@ -174,12 +176,15 @@ db.transaction_commit()
 class Samba(Daemon):
     """Only its LDAP service runs. A replica is a copy of the first one's database."""
 
-    PEOPLE, GROUPS = f"OU=Staff,{SUFFIX}", f"OU=Groups,{SUFFIX}"
+    PEOPLE = f"OU=Staff,{SUFFIX}"
+    GROUPS = f"OU=Groups,{SUFFIX}"
 
-    def __init__(self, scratch, name, address, bulk=0, replica_of=None):
-        self.folder, self.address = scratch / name, address
+    def __init__(self, scratch: Path, name: str, address: str, bulk: int = 0, replica_of: "Samba | None" = None) -> None:
+        self.folder = scratch / name
+        self.address = address
         self.conf = self.folder / "smb.conf"
-        self.plain_url, self.url = f"ldap://{address}", f"ldaps://{address}"
+        self.plain_url = f"ldap://{address}"
+        self.url = f"ldaps://{address}"
         if replica_of:
             shutil.copytree(replica_of.folder, self.folder)
         self.folder.mkdir(exist_ok=True)
@@ -201,23 +206,23 @@ class Samba(Daemon):
         if not replica_of:
             run("samba-tool", "domain", "provision", "--configfile", self.conf, "--realm=EXAMPLE.COM", "--domain=EXAMPLE",
                 "--dns-backend=NONE", "--host-name=dc1", f"--host-ip={address}")
-            run("/usr/bin/python3", "-c", LOAD, self.conf, text=self.company(bulk))
+            run("/usr/bin/python3", "-c", LOAD, self.conf, stdin=self.company(bulk))
 
-    def start(self):
+    def start(self) -> None:
         self.launch(["samba", "--interactive", "--configfile", self.conf], (self.address, 636))
 
-    def dn(self, name):
+    def dn(self, name: str) -> str:
         if name == "engineers":
             return f"CN=engineers,CN=Users,{SUFFIX}"
         if name in MEMBERS or name.startswith("cloud-"):
             return f"CN={name},{self.GROUPS}"
         return f"CN=Doe\\, {name},{self.PEOPLE}"
 
-    def account(self, dn, name, password, control="512"):
+    def account(self, dn: str, name: str, password: str, control: str = "512") -> str:
         secret = f'"{password}"'.encode("utf-16-le")
         return ldif(dn, objectClass="user", sAMAccountName=name, unicodePwd=secret, userAccountControl=control)
 
-    def company(self, bulk):
+    def company(self, bulk: int) -> str:
         """`engineers` lies outside of the groups' tree, and each person's DN has a comma."""
         groups = MEMBERS | ({"cloud-all": bulk_names(bulk)} if bulk else {})
         additions = [

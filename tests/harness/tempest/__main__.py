@@ -1,9 +1,9 @@
-"""Runs tempest's API tests against a cloud of `loligo up --cloud`, and judges them by support/tempest_expected.txt.
+"""Runs tempest's API tests against a cloud of `loligo up --cloud`, and judges them by expected.txt.
 
-usage: tempest_run.py CLOUD_DIR (GROUP | FILE | REGEX)...
+usage: python3 -m harness.tempest CLOUD_DIR (GROUP | sample | FILE | REGEX)...
 
 A group is identity, image, volume, compute, network or object_storage, or trunk for those of neutron-tempest-plugin.
-A file has a test's or a class's name on each line.
+A file has a test's or a class's name on each line, as sample.txt has. The cloud needs the options of cloud.conf.
 WORKERS classes run at once (4). Tempest is imported once, and the workers are forks: its own runner imports it in each.
 """
 
@@ -21,10 +21,11 @@ import types
 import unittest
 import warnings
 
-from o_http import IMAGES, Cloud, openrc
-from suite import Group, flatten, judge, lines_of, name_of
+from harness.cloud import IMAGES, Login
+from harness.suite import Group, flatten, judge, lines_of, name_of
+from harness.wait import LIMIT_SECONDS
 
-# The least passes of each group: when it runs whole, and in the classes of SHORT.
+# The least passes of each group: when it runs whole, and in the classes of SAMPLE.
 GROUPS = {
     "identity": (125, 16),
     "image": (62, 15),
@@ -34,8 +35,8 @@ GROUPS = {
     "object_storage": (113, 0),
 }
 TRUNKS = Group("trunk", "neutron_tempest_plugin.api.test_trunk", 49)
-SHORT = pathlib.Path(__file__).parent / "support/tempest_short.txt"
-EXPECTED = pathlib.Path(__file__).parent / "support/tempest_expected.txt"
+SAMPLE = pathlib.Path(__file__).with_name("sample.txt")
+EXPECTED = pathlib.Path(__file__).with_name("expected.txt")
 DISK = b"no guest" * 131072
 # Tempest's shortest interval between two looks at a status is a second.
 POLL_SECONDS = 0.2
@@ -61,7 +62,9 @@ def serve_disk(folder: pathlib.Path) -> str:
 
 def configure(folder: pathlib.Path) -> None:
     """Makes the images, flavors and networks that tempest needs, and its configuration."""
-    cloud, login, home = Cloud(folder), openrc(folder), folder / "tempest"
+    cloud = Login.administrator(folder)
+    login = cloud.openrc
+    home = folder / "tempest"
     home.mkdir(mode=0o700)
 
     def image(name: str) -> str:
@@ -88,8 +91,10 @@ def configure(folder: pathlib.Path) -> None:
     router = make("router", {"external_gateway_info": {"network_id": outside}})
     cloud.ok("PUT", f"/network/v2.0/routers/{router}/add_router_interface", {"subnet_id": subnet})
     extensions = [e["alias"] for e in cloud.ok("GET", "/network/v2.0/extensions")["extensions"]]
-    waits = {"build_timeout": 30 * int(os.environ.get("PATIENCE", "1")), "build_interval": 1}
-    disk_url, config = serve_disk(home / "web"), configparser.ConfigParser(interpolation=None)
+    waits = {"build_timeout": LIMIT_SECONDS, "build_interval": 1}
+    disk_url = serve_disk(home / "web")
+
+    config = configparser.ConfigParser(interpolation=None)
     config.read_dict(
         {
             "DEFAULT": {"log_file": folder / "log/tempest.log"},
@@ -163,11 +168,14 @@ def select(words: list[str]) -> list[unittest.TestCase]:
     for word in words:
         if word in GROUPS:
             patterns.append(rf"^tempest\.api\.{word}\.")
-        elif os.path.isfile(word):
-            patterns += [rf"^{re.escape(name)}(\.|$)" for name in lines_of(pathlib.Path(word))]
+        elif word == "sample" or os.path.isfile(word):
+            file = SAMPLE if word == "sample" else pathlib.Path(word)
+            patterns += [rf"^{re.escape(name)}(\.|$)" for name in lines_of(file)]
         else:
             patterns.append(word)
-    root, loader = pathlib.Path(importlib.import_module("tempest").__file__).parent, unittest.TestLoader()
+
+    root = pathlib.Path(importlib.import_module("tempest").__file__).parent
+    loader = unittest.TestLoader()
     tests = [test for group in GROUPS for test in flatten(loader.discover(root / "api" / group, top_level_dir=root.parent))]
     assert not loader.errors, f"FAILED: {loader.errors[0]}"
     names = [name_of(test) for test in tests]
@@ -181,10 +189,9 @@ def select(words: list[str]) -> list[unittest.TestCase]:
 
 def groups(words: list[str]) -> list[Group]:
     """The groups, with the passes that these arguments must give. Other files and patterns have no count."""
-    has_short = any(os.path.isfile(word) and SHORT.samefile(word) for word in words)
     return [
-        Group(name, f"tempest.api.{name}.", whole if name in words else short if has_short else 0)
-        for name, (whole, short) in GROUPS.items()
+        Group(name, f"tempest.api.{name}.", whole if name in words else sample if "sample" in words else 0)
+        for name, (whole, sample) in GROUPS.items()
     ]
 
 
@@ -195,13 +202,14 @@ def judge_trunks(folder: pathlib.Path) -> bool:
     first = [test for test in tests if "invalid_inherit_network" in name_of(test)]
     is_good = judge(first, EXPECTED, [Group("trunk on VXLAN", TRUNKS.prefix, 1)], folder / "log/trunk-on-vxlan.tsv")
     vlans = {"network_type": "vlan", "physical_network": "tempest", "minimum": 100, "maximum": 999}
-    Cloud(folder).ok("POST", "/network/v2.0/network_segment_ranges", {"network_segment_range": vlans})
+    Login.administrator(folder).ok("POST", "/network/v2.0/network_segment_ranges", {"network_segment_range": vlans})
     return judge([test for test in tests if test not in first], EXPECTED, [TRUNKS], folder / "log/trunks.tsv") and is_good
 
 
 def main() -> None:
     warnings.simplefilter("ignore")
-    folder, words = pathlib.Path(sys.argv[1]), [word for word in sys.argv[2:] if word != TRUNKS.name]
+    folder = pathlib.Path(sys.argv[1])
+    words = [word for word in sys.argv[2:] if word != TRUNKS.name]
     configure(folder)
     shorten_waits()
     verdicts = [judge(select(words), EXPECTED, groups(words), folder / "log/tempest.tsv")] if words else []
