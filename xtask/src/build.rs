@@ -13,9 +13,6 @@ use std::process::Command;
 /// With this package among those that a cargo command names, features are those of the whole workspace.
 pub const SAME_FEATURES: [&str; 2] = ["--package", workspace::HACK];
 
-/// For the README's two commands, which build once: it saves a third of the time that our crates take.
-pub const NOT_INCREMENTAL: (&str, &str) = ("CARGO_INCREMENTAL", "0");
-
 /// A profile of cargo.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Profile {
@@ -67,10 +64,6 @@ impl Profile {
 
     /// Builds these packages' libraries and programs, and in the dev profile their examples.
     pub fn build(self, packages: &[&str]) -> anyhow::Result<()> {
-        self.build_with(packages, None)
-    }
-
-    fn build_with(self, packages: &[&str], env: Option<(&str, &str)>) -> anyhow::Result<()> {
         if is_built() {
             return Ok(());
         }
@@ -86,8 +79,7 @@ impl Profile {
 
         args.extend(packages.iter().flat_map(|name| ["--package", name]));
         eprintln!("$ cargo {}", args.join(" "));
-        let status =
-            util::with_heartbeat("building", || Command::new("cargo").args(&args).envs(env).status());
+        let status = util::with_heartbeat("building", || Command::new("cargo").args(&args).status());
         ensure!(status.context("cannot run cargo")?.success(), "the build failed");
         Ok(())
     }
@@ -107,13 +99,6 @@ pub fn is_built() -> bool {
 /// Builds the program that tasks run, and answers where it is.
 pub fn loligo() -> anyhow::Result<PathBuf> {
     Profile::Dev.unless_chosen()?.loligo()
-}
-
-/// The same for one who edits nothing. The tests go on from this build.
-pub fn loligo_once() -> anyhow::Result<PathBuf> {
-    let profile = Profile::Dev.unless_chosen()?;
-    profile.build_with(&["loligo"], Some(NOT_INCREMENTAL))?;
-    Ok(profile.dir().join("loligo"))
 }
 
 /// The program of an earlier commit, built from this repository's history the first time.

@@ -2,11 +2,12 @@
 //!
 //! A script has a fresh cluster for itself and its own time limit, and leaves nothing behind. `--stock` runs
 //! the same scripts against stock Ceph, which tells whether a script is right. `--ci` takes the short forms.
+//! A name that belongs to a file of `tests/integration` runs that.
 
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::releases::{self, Release};
-use crate::{client_lib, deploy, image, packages, util, workspace};
+use crate::{client_lib, deploy, guest_packages, image, integration, packages, util, workspace};
 use anyhow::{Context, ensure};
 use std::ffi::OsString;
 use std::fs;
@@ -72,7 +73,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
 /// | `needs-release: 0.2` | runs that release's program, `$RELEASED`; with `0.2..` each later one, too |
 /// | `runs-alone` | holds a promised time: the long tier runs it on an idle machine, with `PATIENCE=1` |
-/// | `boots-guests` | runs `up --cloud`, which fetches a kernel; so does one with libvirt and OpenStack |
+/// | `boots-guests` | runs `up --cloud`, which needs a kernel; so does one with libvirt and OpenStack |
 /// | `downloads` | fetches tools, and so has no network of its own |
 /// | `needs-debian: PACKAGE...` | runs what these packages bring |
 /// | `needs-debian-13` | enters `$DEBIAN_13`, a root with its Ceph; `$XTASK` is this program |
@@ -116,6 +117,11 @@ impl Script {
     /// Whether its head has the line `# DIRECTIVE`.
     pub fn has_directive(&self, name: &str) -> bool {
         self.text.lines().any(|line| line.strip_prefix("# ") == Some(name))
+    }
+
+    pub fn boots_guests(&self) -> bool {
+        let has_cloud = self.has_directive("needs-libvirt") && self.has_directive("needs-openstack");
+        has_cloud || self.has_directive("boots-guests")
     }
 
     /// What stands behind each `# KEY: `.
@@ -177,13 +183,18 @@ impl Script {
 
         // (The cloud is ours, also on a stock cluster.)
         let loligo = profile.loligo()?;
-        let mut variables = vec![("LOLIGO", loligo.clone())];
+        let mut variables = vec![("LOLIGO", loligo.clone()), ("PYTHONPATH", util::root().join("tests"))];
         if self.has_directive("needs-client-lib") {
             variables.push(("CLIENT_LIB", client_lib::build(profile)?));
         }
 
         for (_, name, fetch) in FETCHED.iter().filter(|(directive, ..)| self.has_directive(directive)) {
             variables.push((name, fetch()?));
+        }
+
+        // The queue has installed what `up --cloud` needs, and leaves the script no network.
+        if build::is_built() && self.boots_guests() && !self.has_directive("downloads") {
+            variables.push(("APT_CONFIG", guest_packages::apt_config()?));
         }
 
         let examples = self.values("needs-example");
@@ -308,6 +319,15 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let short = util::take_flag(&mut args, "--ci");
 
     let only = util::take_value(&mut args, "--release")?.map(|name| releases::select(&name)).transpose()?;
+    let tests: Vec<String> = args.extract_if(.., |name| integration::has_test(name)).collect();
+    if !tests.is_empty() {
+        ensure!(kind == Kind::Loligo, "--stock runs only scripts, and {} is a test of pytest", tests[0]);
+        integration::task(tests.iter().map(|name| integration::file_of(name)).collect())?;
+        if args.is_empty() {
+            return Ok(());
+        }
+    }
+
     let scripts = select(Script::all()?, &args)?;
     let mut failed = Vec::new();
     for script in &scripts {

@@ -1,15 +1,12 @@
 //! `cargo xtask package`, `deploy` and `soak`: the Debian package, and its tests on hosts with systemd.
 
-use crate::{build, client_lib, guest, image, packages, releases, repository, util};
+use crate::{build, client_lib, guest, image, integration, packages, releases, repository, util};
 use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(3600);
-/// Long enough for each kind of fault to come before the last quarter. The first replacement of a disk raises
-/// the OSDs' memory, which would count as growth there.
-const SHORT_SOAK_MINUTES: u64 = 20;
 
 /// A copy of a program or library without debug information.
 fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
@@ -50,25 +47,11 @@ pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
 
 /// Runs `tests/deploy/run.py`, which has the usage.
 pub fn test(mut args: Vec<String>) -> anyhow::Result<()> {
-    let mut script = lab(&mut args)?;
-    if is_selected(&args, "soak") {
-        prepare_short_soak(&mut script)?;
-    }
-    util::run_limited(&mut script, LIMIT)
+    util::run_limited(&mut lab(&mut args)?, LIMIT)
 }
 
 fn is_selected(stories: &[String], name: &str) -> bool {
     stories.is_empty() || stories.iter().any(|story| story == name)
-}
-
-/// Keeps rises of memory that are no leaks out of the last quarter, which lasts only minutes.
-fn prepare_short_soak(script: &mut Command) -> anyhow::Result<()> {
-    if std::env::var_os("SOAK_MINUTES").is_none() {
-        script.env("SOAK_MINUTES", SHORT_SOAK_MINUTES.to_string());
-    }
-
-    // At a time of its own, `khugepaged` fills an OSD's freed memory again. The lab inherits this setting.
-    rustix::thread::disable_transparent_huge_pages(true).context("cannot turn huge pages off")
 }
 
 /// Runs the story `soak`.
@@ -88,7 +71,7 @@ fn lab(args: &mut Vec<String>) -> anyhow::Result<Command> {
     packages::ensure(&[packages::CLIENTS, packages::OPENSTACK, packages::LAB].concat())?;
 
     let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
-    let mut script = Command::new("/usr/bin/python3");
+    let mut script = integration::python();
     if !args.iter().any(|arg| arg == "--short") {
         let library = client_lib::build(build::Profile::Dev.unless_chosen()?)?;
         script.env("CLIENT_LIB", &library);
@@ -117,6 +100,6 @@ fn lab(args: &mut Vec<String>) -> anyhow::Result<Command> {
         }
     }
 
-    script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
+    script.args(["tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
     Ok(script)
 }

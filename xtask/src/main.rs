@@ -15,6 +15,7 @@ mod fuzz;
 mod git;
 mod guest;
 mod image;
+mod integration;
 mod packages;
 mod page;
 mod prepare;
@@ -40,12 +41,17 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "test",
-        about: "the short tier; --long, --gate: the others; FOLDER: its unit tests [--since REV] [--resume] [--part N/M] [--job NAME] [--list]",
+        about: "all that CI runs; --gate: the release's list; --long: all other jobs; FOLDER: its Rust tests [--help]",
         run: test::task,
     },
     Task {
+        name: "pytest",
+        about: "stock clients against a shared cluster: the tests of tests/integration [pytest's arguments]",
+        run: integration::task,
+    },
+    Task {
         name: "build",
-        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages [--long] | --horizon | --python-tools | --root NAME]",
+        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --sims | --packages [--long] | --guest-packages | --lab | --horizon | --python-tools | --root NAME]",
         run: prepare::task,
     },
     Task {
@@ -106,7 +112,7 @@ const TASKS: &[Task] = &[
     Task { name: "guest", about: "build the demo's disk, and boot it from a file", run: guest::task },
     Task {
         name: "release",
-        about: "refuses until every job has passed on this code, then records the release [--dry-run | --save]",
+        about: "refuses until CI and the release's list have passed, then records the release [--dry-run | --save]",
         run: release::task,
     },
     Task { name: "fix", about: "format the tree", run: check::fix },

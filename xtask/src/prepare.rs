@@ -1,24 +1,23 @@
 //! `cargo xtask build`: builds and installs ahead what the jobs of a tier need.
 
 use crate::build::{Profile, released};
+use crate::clients::Script;
 use crate::cluster::Kind;
-use crate::test::jobs::{self, Tier};
-use crate::{client_lib, clients, packages, releases};
+use crate::{client_lib, clients, guest_packages, integration, packages, releases, sim};
 use anyhow::bail;
 
 /// Packages with a program or an example that tests run.
 const TOOLS: &[&str] =
     &["sim", "fs-sim", "s3-sim", "rbd-sim", "crowd", "fuzz", "rados", "rbd", "libvirt", "backup"];
 
-/// Most scripts run in a network of their own, where they cannot reach apt.
-fn install_for(tier: Tier) -> anyhow::Result<()> {
-    let scripts = jobs::scripts_of(tier)?;
+/// Installs what CI needs, and what these scripts do. Most run in a network of their own, without apt.
+fn install(scripts: &[Script]) -> anyhow::Result<()> {
     let offline = scripts.iter().filter(|script| !script.has_directive("downloads"));
-    let mut wanted = packages::ALL.concat();
+    let mut wanted = packages::SHORT_TIER.concat();
     wanted.extend(offline.flat_map(|script| script.packages(Kind::Loligo)));
     wanted.sort_unstable();
-
     wanted.dedup();
+
     packages::ensure(&wanted)?;
     packages::guest_kernel()?;
     packages::browser_python()?;
@@ -44,14 +43,17 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
                 println!("{}", released(&commit, profile)?.display());
             }
         }
-        [flag] if flag == "--packages" => install_for(Tier::Short)?,
-        [flag, tier] if flag == "--packages" && tier == "--long" => install_for(Tier::Long)?,
+        [flag] if flag == "--packages" => install(&[])?,
+        [flag, tier] if flag == "--packages" && tier == "--long" => install(&Script::all()?)?,
+        [flag] if flag == "--guest-packages" => println!("{}", guest_packages::apt_config()?.display()),
+        [flag] if flag == "--lab" => integration::build_lab()?,
+        [flag] if flag == "--sims" => println!("{}", sim::build_optimized()?.display()),
         [flag] if flag == "--horizon" => packages::ensure(packages::HORIZON)?,
         [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
         [flag, name] if flag == "--root" => println!("{}", clients::fetch(name)?.display()),
         _ => bail!(
-            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages [--long] | --horizon | \
-             --python-tools | --root NAME]"
+            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --sims | --packages [--long] | \
+             --guest-packages | --lab | --horizon | --python-tools | --root NAME]"
         ),
     }
 
@@ -65,8 +67,7 @@ mod tests {
     /// A script in the queue builds nothing by itself.
     #[test]
     fn each_example_that_a_script_needs_is_built_ahead() {
-        let scripts = [Tier::Short, Tier::Long].into_iter().flat_map(|tier| jobs::scripts_of(tier).unwrap());
-        for script in scripts {
+        for script in Script::all().unwrap() {
             for example in script.values("needs-example") {
                 assert!(TOOLS.contains(&example.split(' ').next().unwrap()), "{example} is not built");
             }

@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use std::fs;
+use std::path::Path;
 
 /// The unit of CPU times.
 pub const TICKS_PER_SECOND: u64 = 100;
@@ -21,6 +22,21 @@ pub fn bytes(file: &str, name: &str) -> anyhow::Result<u64> {
 /// Resident memory of a process.
 pub fn rss_bytes(pid: u32) -> anyhow::Result<u64> {
     bytes(&format!("{pid}/status"), "VmRSS")
+}
+
+/// With this variable our processes count their live bytes.
+pub const COUNT_HEAP: &str = "LOLIGO_COUNT_HEAP";
+
+/// The bytes that such a process has allocated and not freed.
+pub fn live_bytes(pid: u32) -> anyhow::Result<i64> {
+    let is_counter = |path: &Path| {
+        fs::read_link(path).is_ok_and(|file| file.to_string_lossy().starts_with("/memfd:loligo-heap"))
+    };
+    let mut files = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten().map(|entry| entry.path());
+    let counters = files.find(|path| is_counter(path)).context("the process does not count its heap")?;
+
+    let bytes = fs::read(counters)?;
+    Ok(i64::from_ne_bytes(*bytes.first_chunk().context("its counters are cut off")?))
 }
 
 /// User and system time in ticks: of a process, and of the children that it has waited for.

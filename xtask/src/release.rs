@@ -1,10 +1,11 @@
-//! `cargo xtask release`: the gate. It refuses until the lints and the jobs of all tiers have passed. Then it
-//! records the release in `tests/releases`: verdicts, interfaces and stores.
+//! `cargo xtask release` refuses until CI's jobs and the release's list have passed on the candidate, and no
+//! other job has an open failure. Then it records the release in `tests/releases`: verdicts, interfaces and
+//! stores.
 
 use crate::build::{self, Profile};
 use crate::releases::{self, Release};
-use crate::test::jobs::{self, Tier};
-use crate::test::verdicts::{self, Verdict, Verdicts};
+use crate::test::jobs::{self, Job, Tier};
+use crate::test::verdicts::Verdicts;
 use crate::{check, client_lib, git, packages, util};
 use anyhow::{Context, bail, ensure};
 use std::fs;
@@ -16,26 +17,31 @@ fn number(version: &str) -> &str {
     version.strip_suffix(".0").unwrap_or(version)
 }
 
-/// The verdicts that hold for this code, and a line for each job that has none.
-fn review() -> anyhow::Result<(Vec<Verdict>, Vec<String>)> {
-    jobs::ensure_all_have_rows()?;
-    let mut verdicts = Verdicts::read()?;
-    let mut holding = Vec::new();
+/// A line for each job that the release waits for.
+fn open_jobs(verdicts: &mut Verdicts) -> anyhow::Result<Vec<String>> {
+    let line = |tier: Tier, job: &Job, why| format!("{:<6} {:<28} {why}", tier.name(), job.name);
     let mut open = Vec::new();
+    let mut required = Vec::new();
 
-    for tier in Tier::ALL {
-        for job in jobs::of(tier)?.iter().filter(|job| !job.is_preparation() && !job.is_on_request) {
-            match verdicts.holding(tier, job) {
-                Ok(verdict) => holding.push(verdict),
-                Err(why) => open.push(format!("{:<6} {:<28} {why}", tier.name(), job.name)),
+    for tier in [Tier::Short, Tier::Gate] {
+        for job in jobs::of(tier)?.into_iter().filter(Job::is_regular) {
+            if let Err(why) = verdicts.holds(tier, &job) {
+                open.push(line(tier, &job, why));
             }
+            required.push(job.name);
         }
     }
 
-    Ok((holding, open))
+    for job in jobs::of(Tier::Long)?.iter().filter(|job| job.is_regular() && !required.contains(&job.name)) {
+        if let Some(why) = verdicts.failure(job) {
+            open.push(line(Tier::Long, job, why));
+        }
+    }
+
+    Ok(open)
 }
 
-fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
+fn record(release: &Release, verdicts: &Verdicts) -> anyhow::Result<()> {
     let advisories = fs::read(util::root().join(check::advisories::DATE))
         .context("the advisories were not checked here: run `cargo xtask check --advisories`")?;
 
@@ -49,7 +55,7 @@ fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
     packages::guest_kernel()?;
     util::run("tests/releases/record-stores.sh", &[&release.number, &program])?;
 
-    verdicts::write(&release.folder().join("verdicts.tsv"), holding)?;
+    verdicts.write(&release.folder().join("verdicts.tsv"))?;
     fs::write(release.folder().join("advisories.txt"), advisories)?;
     if util::root().join(releases::SAVED_VERDICTS).exists() {
         fs::remove_file(util::root().join(releases::SAVED_VERDICTS))?;
@@ -60,26 +66,18 @@ fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
 pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     let flag = args.join(" ");
     ensure!(matches!(flag.as_str(), "" | "--dry-run" | "--save"), USAGE);
-    let (holding, open) = review()?;
+
+    let mut verdicts = Verdicts::read()?;
+    let open = open_jobs(&mut verdicts)?;
     if flag == "--save" {
-        verdicts::write(&util::root().join(releases::SAVED_VERDICTS), &holding)?;
-        println!(
-            "{} has {} verdicts; {} jobs have none",
-            releases::SAVED_VERDICTS,
-            holding.len(),
-            open.len()
-        );
+        verdicts.write(&util::root().join(releases::SAVED_VERDICTS))?;
+        println!("the verdicts are in {}; {} jobs are open", releases::SAVED_VERDICTS, open.len());
         return Ok(());
     }
 
     if !open.is_empty() {
         open.iter().for_each(|line| println!("{line}"));
-        bail!(
-            "{} of {} jobs have not passed on this code: run `cargo xtask test --resume`, also with --long and \
-             with --gate",
-            open.len(),
-            open.len() + holding.len()
-        );
+        bail!("{} jobs are open: run `cargo xtask test --resume`, also with --gate", open.len());
     }
 
     let uncommitted = git::changed_since("HEAD")?;
@@ -87,19 +85,13 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     let release = Release { number: number(env!("CARGO_PKG_VERSION")).to_owned(), commit: git::head()? };
     let is_new = releases::find(&release.number)?.is_none();
     ensure!(is_new, "{} is released: raise the version in Cargo.toml", release.number);
-    check::check(Vec::new())?;
 
     if flag == "--dry-run" {
-        println!(
-            "all {} jobs have passed: {} can be release {}",
-            holding.len(),
-            release.commit,
-            release.number
-        );
+        println!("all jobs have passed: {} can be release {}", release.commit, release.number);
         return Ok(());
     }
 
-    record(&release, &holding)?;
+    record(&release, &verdicts)?;
     println!("{} is release {}. Commit what is recorded.", release.commit, release.number);
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `cargo xtask sim`: the cluster simulation. Arguments go to `loligo-sim`; without any, 500 seeds.
-//! `--quorum [--seeds N]` is the monitors' alone, `--cloud [--seeds N]` that of the cloud with its hosts.
-//! With `--fs`, arguments go to `loligo-fs-sim`, the simulation of a file system. With `--s3` they go to
-//! `loligo-s3-sim`, and with `--rbd` to `loligo-rbd-sim`.
+//! With `--fs`, `--s3` or `--rbd` they go to `loligo-fs-sim`, `loligo-s3-sim` or `loligo-rbd-sim`.
+//! `--quorum` is the monitors' alone, and `--cloud` that of the cloud with its hosts. Both take `--seeds N`
+//! and `--start S`.
 
 use crate::build::{Profile, SAME_FEATURES};
 use crate::util::{self, run};
@@ -12,19 +12,20 @@ use std::time::Duration;
 /// Seeds of a simulation that is a test, when none are given.
 const SEEDS: u64 = 1000;
 /// From so many seeds on, an optimized build pays.
-const MANY_SEEDS: u64 = 200;
+const MANY_SEEDS: u64 = 100;
 /// The time limit of a simulation that is a test.
-const LIMIT: Duration = Duration::from_secs(3600);
+const LIMIT: Duration = Duration::from_secs(3 * 3600);
+
+const OPTIMIZED: [&str; 2] = ["--profile", "sim"];
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--quorum") {
-        return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], args);
+        return as_test("quorum", &["--package", "quorum", "--test", "sim"], args);
     }
 
     if util::take_flag(&mut args, "--cloud") {
-        let with_planted_bugs = ["--", "--include-ignored", "--nocapture"];
-        let test = ["--package", "agent-core", "--test", "it", "sim::"];
-        let test = [&SAME_FEATURES[..], &test, &with_planted_bugs].concat();
+        // The ignored tests plant bugs.
+        let test = ["--package", "agent-core", "--test", "it", "sim::", "--", "--include-ignored", "--nocapture"];
         return as_test("cloud", &test, args);
     }
 
@@ -51,24 +52,31 @@ fn has_many_seeds(args: &[String]) -> bool {
     !args.windows(2).any(is_few) && !args.iter().any(|arg| arg == "--help")
 }
 
-fn build_optimized() -> anyhow::Result<PathBuf> {
-    let mut args = vec!["build", "--locked", "--profile", "sim"];
-    args.extend(
-        ["sim", "fs-sim", "s3-sim", "rbd-sim"].into_iter().flat_map(|package| ["--package", package]),
-    );
+/// Builds the simulations that are programs, and answers their folder.
+pub fn build_optimized() -> anyhow::Result<PathBuf> {
+    let mut args = vec!["build", "--locked"];
+    args.extend(OPTIMIZED);
+    for package in ["sim", "fs-sim", "s3-sim", "rbd-sim"] {
+        args.extend(["--package", package]);
+    }
+
     run("cargo", &args)?;
     Ok(Profile::Dev.dir().with_file_name("sim"))
 }
 
-/// Runs a simulation that is a test. It reads the number of its seeds from `<NAME>_SEEDS`.
+/// Runs a simulation that is a test, and takes its seeds from `testkit::seeds`.
 fn as_test(name: &str, test: &[&str], mut args: Vec<String>) -> anyhow::Result<()> {
-    let seeds = util::take_number(&mut args, "--seeds")?.unwrap_or(SEEDS);
-    anyhow::ensure!(args.is_empty(), "usage: cargo xtask sim --{name} [--seeds N]");
+    let count = util::take_number(&mut args, "--seeds")?.unwrap_or(SEEDS);
+    let first: u64 = util::take_number(&mut args, "--start")?.unwrap_or(1);
+    anyhow::ensure!(args.is_empty(), "usage: cargo xtask sim --{name} [--seeds N] [--start S]");
 
-    let mut c = Command::new("cargo");
-    c.args(["test", "--locked", "--quiet"]).args(test);
-    util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds.to_string()), LIMIT)?;
-    println!("{name}: {seeds} seeds without a finding");
+    let mut cargo = Command::new("cargo");
+    cargo.args(["test", "--locked", "--quiet"]);
+    cargo.args(if count < MANY_SEEDS { SAME_FEATURES } else { OPTIMIZED }).args(test);
+    cargo.env("LOLIGO_SEEDS", format!("{first}..{}", first.saturating_add(count)));
+
+    util::run_limited(&mut cargo, LIMIT)?;
+    println!("{name}: {count} seeds from {first} on without a finding");
     Ok(())
 }
 

@@ -13,7 +13,6 @@
 //! `--stock` runs the same against stock Ceph, which tells whether the harness is right. Choices come from
 //! `--seed`.
 
-use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::{procfs, util};
 use anyhow::{Context, bail, ensure};
@@ -25,11 +24,8 @@ use std::time::{Duration, Instant};
 
 const OSDS: usize = 3;
 const POOL: &str = "torture";
-/// Resident memory that an idle daemon of ours may have.
-const RSS_MAX_BYTES: u64 = 64 << 20;
-/// The part of it that is not code, for an unoptimized build. How much of that build's code is resident
-/// varies by over 10 MiB with the state of the page cache.
-const ANONYMOUS_MAX_BYTES: u64 = 40 << 20;
+/// Live bytes that an idle daemon of ours may have.
+const IDLE_BYTES_MAX: i64 = 32 << 20;
 /// In how long `loligo up` is to reach HEALTH_OK (reported, not enforced: machines differ).
 const UP_TARGET: Duration = Duration::from_secs(3);
 /// How long all PGs may take to become clean after the last daemon came back.
@@ -50,32 +46,24 @@ fn make_pool(c: &Cluster) -> anyhow::Result<()> {
 }
 
 /// What an idle daemon holds, and how fast the cluster came up.
-fn idle(c: &Cluster) -> anyhow::Result<()> {
+fn idle(c: &Cluster, counts_heap: bool) -> anyhow::Result<()> {
     println!(
         "up: 1 monitor and {OSDS} OSDs in {:.2} s (wanted: under {} s)",
         c.up_time.as_secs_f64(),
         UP_TARGET.as_secs()
     );
 
-    let is_optimized = Profile::Dev.unless_chosen()? != Profile::Dev;
-    let (field, bound) =
-        if is_optimized { ("VmRSS", RSS_MAX_BYTES) } else { ("RssAnon", ANONYMOUS_MAX_BYTES) };
-
-    let mut over = Vec::new();
     for daemon in c.daemons() {
-        let bytes = procfs::bytes(&format!("{}/status", c.pid(&daemon)?), field)?;
-        println!("idle: {daemon:<6} {field} {:6.1} MiB", bytes as f64 / f64::from(1 << 20));
-        if bytes >= bound {
-            over.push(daemon);
+        let pid = c.pid(&daemon)?;
+        println!("idle: {daemon:<6} {:3} MiB resident", procfs::rss_bytes(pid)? >> 20);
+
+        if counts_heap {
+            let live = procfs::live_bytes(pid)?;
+            println!("idle: {daemon:<6} {:3} MiB live", live >> 20);
+            ensure!(live < IDLE_BYTES_MAX, "{daemon} has over {} MiB when idle", IDLE_BYTES_MAX >> 20);
         }
     }
 
-    ensure!(
-        over.is_empty() || c.kind == Kind::Stock,
-        "over {} MiB when idle: {}",
-        bound >> 20,
-        over.join(" ")
-    );
     Ok(())
 }
 
@@ -273,6 +261,11 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask torture {USAGE}   (got {args:?})");
     kind.install()?;
 
+    // Another program may be too old for that.
+    let counts_heap = kind == Kind::Loligo && loligo.is_none();
+    // SAFETY: there is no other thread yet.
+    unsafe { std::env::set_var(procfs::COUNT_HEAP, "1") };
+
     let dir_name = if is_cloud { "torture-cloud" } else { "torture" };
     let mut c = match loligo {
         Some(binary) => Cluster::fresh_of(kind, binary.into(), dir_name, OSDS)?,
@@ -283,7 +276,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let result = if is_cloud {
         cloud(&c, if is_short { 10 } else { 200 }, seed, is_real)
     } else {
-        idle(&c)
+        idle(&c, counts_heap)
             .and_then(|()| make_pool(&c))
             .and_then(|()| rolling(&c, &form, &mut rng))
             .and_then(|()| blackout(&c, &form, &mut rng))

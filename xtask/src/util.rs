@@ -184,6 +184,11 @@ pub fn take_value(args: &mut Vec<String>, flag: &str) -> anyhow::Result<Option<S
     Ok(Some(args.remove(at)))
 }
 
+/// The same for a flag that may be repeated.
+pub fn take_values(args: &mut Vec<String>, flag: &str) -> anyhow::Result<Vec<String>> {
+    std::iter::from_fn(|| take_value(args, flag).transpose()).collect()
+}
+
 /// The same for a number.
 pub fn take_number<T: FromStr>(args: &mut Vec<String>, flag: &str) -> anyhow::Result<Option<T>> {
     let parse = |text: String| text.parse().ok().with_context(|| format!("{flag} {text:?} is no number"));

@@ -20,37 +20,23 @@ pub struct Package {
     pub dir: PathBuf,
     /// What its library and programs depend on; not what only its tests need.
     pub dependencies: Vec<String>,
-    /// What its tests and examples need beside that.
-    pub dev_dependencies: Vec<String>,
-    /// Whether it has test programs beside the tests in its source.
-    pub has_integration_tests: bool,
     /// Whether cargo builds a test program from its source. `test = false` saves that where it has no test.
     pub runs_unit_tests: bool,
 }
 
 impl Package {
-    /// Its folder as git names it.
-    pub fn folder(&self) -> String {
-        self.dir.to_string_lossy().into_owned()
-    }
-
     fn parse(package: &Value, root: &Path) -> Option<Package> {
         let dir = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root).ok()?;
         let all = package["dependencies"].as_array()?;
         let targets = package["targets"].as_array()?;
         let is_integration = |t: &Value| t["kind"][0] == "test";
-        let named = |kind: Option<&str>| {
-            let of_kind = all.iter().filter(|d| d["kind"].as_str() == kind);
-            of_kind.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect()
-        };
+        let normal = all.iter().filter(|dependency| dependency["kind"].is_null());
 
         Some(Package {
             name: package["name"].as_str()?.to_owned(),
             id: package["id"].as_str()?.to_owned(),
             dir: dir.to_owned(),
-            dependencies: named(None),
-            dev_dependencies: named(Some("dev")),
-            has_integration_tests: targets.iter().any(is_integration),
+            dependencies: normal.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect(),
             runs_unit_tests: targets.iter().any(|t| t["test"] == true && !is_integration(t)),
         })
     }

@@ -1,4 +1,5 @@
-//! `cargo xtask bench --short-tier`: the CPU time of `.ci/run` in a clean clone, beside the last release's.
+//! `cargo xtask bench --short-tier`: the CPU time of the README's test command in a clean clone, beside
+//! that of `cargo build`, and of the last release's test command.
 //!
 //! It counts the whole machine's time, so that daemons which leave their parents count, too.
 
@@ -23,8 +24,8 @@ fn busy_minutes(stat: &str) -> anyhow::Result<f64> {
     Ok((user + nice + system + irq + softirq) / procfs::TICKS_PER_SECOND as f64 / 60.0)
 }
 
-/// The minutes and the CPU minutes of a commit's tier, which must pass.
-fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
+/// The minutes and the CPU minutes of cargo with these arguments at a commit. It must succeed.
+fn measure(commit: &str, arguments: &str) -> anyhow::Result<[f64; 2]> {
     let busy = || busy_minutes(&fs::read_to_string("/proc/stat")?);
     let log = util::root().join(format!("target/test/short-tier-{commit}.log"));
     fs::create_dir_all("target/test")?;
@@ -35,14 +36,15 @@ fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
 
     git::output(&["clone", "--quiet", "--no-checkout", ".", CLONE])?;
     git::output(&["-C", CLONE, "checkout", "--quiet", commit])?;
-    let mut run = Command::new(format!("{CLONE}/.ci/run"));
+    let mut run = Command::new("cargo");
+    run.args(arguments.split(' ')).current_dir(CLONE);
     for (name, _) in env::vars().filter(|(name, _)| NOT_INHERITED.iter().any(|n| name.starts_with(n))) {
         run.env_remove(name);
     }
 
     let start = Instant::now();
     let before = busy()?;
-    util::with_heartbeat(&format!("testing {commit}"), || util::run_logged(run, &log, LIMIT))?;
+    util::with_heartbeat(&format!("running cargo {arguments}"), || util::run_logged(run, &log, LIMIT))?;
 
     let figures = [start.elapsed().as_secs_f64() / 60.0, busy()? - before];
     fs::remove_dir_all(CLONE)?;
@@ -52,15 +54,22 @@ fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
 pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask bench --short-tier");
     let last = releases::find("last")?.context("there is no release")?;
-    let ours = measure(&git::head()?)?;
-    let theirs = measure(&last.commit)?;
+    let head = git::head()?;
+    let build = measure(&head, "build")?;
+    let tests = measure(&head, "test --workspace")?;
+    let released = measure(&last.commit, "xtask test")?;
+
+    let released_name = format!("`cargo xtask test` of {}", last.number);
+    let rows = [("`cargo build`", build), ("`cargo test --workspace`", tests), (&released_name, released)];
     let mut text = format!("Measured on {}.\n\n| | minutes | CPU minutes |\n|---|---|---|\n", machine());
-    for (name, [wall, cpu]) in [(last.number.as_str(), theirs), ("today", ours)] {
+    for (name, [wall, cpu]) in rows {
         text += &format!("| {name} | {wall:.1} | {cpu:.1} |\n");
     }
 
-    let name = format!("CPU time, times {}'s", last.number);
-    let checks = [Check::new(name, ours[1] / theirs[1], Bound::AtMost(1.0))];
+    let checks = [
+        Check::new("CPU time, times the build's", tests[1] / build[1], Bound::AtMost(2.0)),
+        Check::new(format!("CPU time, times {}'s", last.number), tests[1] / released[1], Bound::AtMost(0.6)),
+    ];
 
     text += &verdict::table(&checks);
     println!("{text}");

@@ -8,35 +8,39 @@ pub mod jobs;
 mod queue;
 mod report;
 mod schedule;
-mod scripts;
 mod selection;
 pub mod supervise;
 mod unit;
 pub mod verdicts;
 
-use crate::build::NOT_INCREMENTAL;
 use crate::{util, workspace};
 use anyhow::ensure;
-use changes::Dependencies;
+use changes::Changes;
 use jobs::{Job, Tier};
 use std::time::Instant;
 use verdicts::{Recorder, Verdicts};
 
-const USAGE: &str = "usage: cargo xtask test [--long | --gate] [FLAG]...     a tier
-       cargo xtask test --long FOLDER... [FLAG]...     the long tier's jobs of these subjects
-       cargo xtask test FOLDER|CRATE... [-- TEST...]   their unit tests
+const USAGE: &str = "usage: cargo xtask test [FLAG]...                      all that CI runs
+       cargo xtask test --gate [FLAG]...               the release's list
+       cargo xtask test --long [FOLDER]... [FLAG]...   the long tier, or its jobs of these subjects
+       cargo xtask test FOLDER|CRATE... [-- TEST...]   their Rust tests
+       cargo xtask test --oracles                      the Rust tests that need stock's tools
 
-  --job NAME    only this job, or this family of jobs; may be repeated
-  --since REV   only what differs from that commit, and what depends on it
-  --resume      only the jobs that a release still waits for
-  --part N/M    only one of M parts of equal length
-  --list        names the jobs, and runs none";
+  --job NAME         only this job, or this family of jobs; may be repeated
+  --except NAME      not this job or family; may be repeated
+  --since REV        only the jobs whose subjects or scripts differ from that commit
+  --resume           only the jobs that have not passed on this candidate
+  --oldest MINUTES   only the jobs that passed longest ago, for about so long
+  --part N/M         only one of M parts of equal length
+  --list             names the jobs, and runs none";
 
 /// The flags that choose among a tier's jobs.
 #[derive(Default, PartialEq)]
 struct Flags {
     names: Vec<String>,
+    except: Vec<String>,
     since: Option<String>,
+    oldest_minutes: Option<u32>,
     part: Option<String>,
     is_resume: bool,
     is_list: bool,
@@ -44,10 +48,11 @@ struct Flags {
 
 impl Flags {
     fn take(args: &mut Vec<String>) -> anyhow::Result<Flags> {
-        let names = std::iter::from_fn(|| util::take_value(args, "--job").transpose());
         Ok(Flags {
-            names: names.collect::<anyhow::Result<_>>()?,
+            names: util::take_values(args, "--job")?,
+            except: util::take_values(args, "--except")?,
             since: util::take_value(args, "--since")?,
+            oldest_minutes: util::take_number(args, "--oldest")?,
             part: util::take_value(args, "--part")?,
             is_resume: util::take_flag(args, "--resume"),
             is_list: util::take_flag(args, "--list"),
@@ -63,61 +68,58 @@ fn leave_out(wanted: &mut Vec<&Job>, why: &str, mut keeps: impl FnMut(&Job) -> b
     }
 }
 
-fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()> {
-    jobs::ensure_all_have_rows()?;
-    let all = jobs::of(tier)?;
-    for name in &flags.names {
+/// The jobs that the command line names, or else all.
+fn named<'a>(all: &'a [Job], flags: &Flags, subjects: &[String]) -> anyhow::Result<Vec<&'a Job>> {
+    let is_about = |job: &Job, folder: &String| job.subject == workspace::bare(folder);
+    for name in flags.names.iter().chain(&flags.except) {
         ensure!(all.iter().any(|job| job.is_called(name)), "no job {name:?} in this tier: see --list");
     }
-
-    let is_about = |job: &Job, folder: &String| job.subject == workspace::bare(folder);
     for folder in subjects {
-        ensure!(
-            all.iter().any(|job| is_about(job, folder)),
-            "this tier has no job of {folder:?}: see --list"
-        );
+        ensure!(all.iter().any(|job| is_about(job, folder)), "no job of {folder:?} in this tier: see --list");
     }
 
-    let is_named = |job: &&Job| match (&flags.names[..], subjects) {
-        ([], []) => !job.is_preparation() && (flags.is_list || !job.is_on_request),
-        (names, _) => {
-            names.iter().any(|n| job.is_called(n))
-                || (!job.is_on_request && subjects.iter().any(|f| is_about(job, f)))
+    let is_named = |job: &&Job| {
+        if flags.names.is_empty() && subjects.is_empty() {
+            return job.is_regular() || (flags.is_list && job.is_on_request);
         }
-    };
 
-    let mut wanted: Vec<&Job> = all.iter().filter(is_named).collect();
+        let is_of_subject = job.is_regular() && subjects.iter().any(|folder| is_about(job, folder));
+        is_of_subject || flags.names.iter().any(|name| job.is_called(name))
+    };
+    Ok(all.iter().filter(is_named).collect())
+}
+
+/// The names of the jobs that run, without those that prepare them.
+fn choose(tier: Tier, all: &[Job], flags: &Flags, subjects: &[String]) -> anyhow::Result<Vec<String>> {
+    let mut wanted = named(all, flags, subjects)?;
+    leave_out(&mut wanted, "by --except", |job| !flags.except.iter().any(|name| job.is_called(name)));
+
     if let Some(part) = &flags.part {
-        let names = selection::part(&all, part)?;
+        let names = selection::part(all, part)?;
         wanted.retain(|job| names.contains(&job.name));
     }
 
-    let changes = flags.since.as_ref().map(|revision| Dependencies::read()?.since(revision)).transpose()?;
-    if let Some(changes) = &changes {
-        changes.everything.iter().for_each(|path| println!("{path} touches everything"));
-        leave_out(&mut wanted, "since no change touches them", |job| changes.touch(&job.inputs));
+    if let Some(revision) = &flags.since {
+        let changes = Changes::since(revision)?;
+        leave_out(&mut wanted, "since no change touches them", |job| changes.touch(job));
     }
 
+    let mut verdicts = Verdicts::read()?;
     if flags.is_resume {
-        let mut verdicts = Verdicts::read()?;
-        leave_out(&mut wanted, "since they have passed on this code", |job| {
-            verdicts.holding(tier, job).is_err()
-        });
+        leave_out(&mut wanted, "since they have passed", |job| verdicts.holds(tier, job).is_err());
     }
 
-    let wanted: Vec<String> = wanted.iter().map(|job| job.name.clone()).collect();
-    let mut jobs = selection::with_prerequisites(all, |job| wanted.contains(&job.name));
-    let packages = workspace::packages()?;
-    let mut narrowed = Vec::new();
-    for job in &mut jobs {
-        match &changes {
-            // One who edits builds again and again.
-            Some(changes) => {
-                narrowed.extend(selection::narrow(job, changes, &packages).then(|| job.name.clone()))
-            }
-            None => job.env.push((NOT_INCREMENTAL.0, NOT_INCREMENTAL.1.to_owned())),
-        }
+    if let Some(minutes) = flags.oldest_minutes {
+        selection::keep_oldest(&mut wanted, minutes, |job| verdicts.passed_at(job));
     }
+
+    Ok(wanted.iter().map(|job| job.name.clone()).collect())
+}
+
+fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()> {
+    let all = jobs::of(tier)?;
+    let wanted = choose(tier, &all, flags, subjects)?;
+    let jobs = selection::with_prerequisites(all, |job| wanted.contains(&job.name));
 
     if flags.is_list {
         for job in &jobs {
@@ -129,10 +131,7 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
 
     let start = Instant::now();
     let mut recorder = Recorder::new(tier)?;
-    let outcomes = queue::run(&jobs, |job, outcome| match narrowed.contains(&job.name) {
-        true => Ok(()),
-        false => recorder.record(job, outcome),
-    })?;
+    let outcomes = queue::run(&jobs, |job, outcome| recorder.record(job, outcome))?;
     report::report(outcomes, start.elapsed())
 }
 
@@ -143,6 +142,10 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
 
     // Without a terminal the output is what this flag selects.
     util::take_flag(&mut args, "--ci");
+
+    if args == ["--oracles"] {
+        return unit::run_oracles();
+    }
 
     let mut named = [Tier::Long, Tier::Gate].into_iter();
     let tier = named.find(|tier| util::take_flag(&mut args, &format!("--{}", tier.name())));

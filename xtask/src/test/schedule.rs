@@ -23,7 +23,7 @@ pub struct Needs {
     /// A resource that one job has at a time.
     pub exclusive: Option<&'static str>,
     /// Jobs that must have passed before.
-    pub after: Vec<&'static str>,
+    pub after: Vec<String>,
 }
 
 /// What a machine has.
@@ -86,7 +86,7 @@ impl Schedule {
             (0..self.jobs.len()).filter(|i| self.jobs[*i].2 == State::Waiting).collect();
 
         // A job that others wait for goes before all that nobody waits for.
-        let is_awaited = |name: &str| self.jobs.iter().any(|(_, needs, _)| needs.after.contains(&name));
+        let is_awaited = |name: &String| self.jobs.iter().any(|(_, needs, _)| needs.after.contains(name));
         waiting.sort_by_key(|i| {
             let (name, needs, _) = &self.jobs[*i];
             (needs.is_alone, Reverse((is_awaited(name), needs.seconds)))
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn what_others_wait_for_goes_first_and_its_failure_is_theirs() {
-        let after = |name| Needs { after: vec![name], ..job(9, 1.0) };
+        let after = |name: &str| Needs { after: vec![name.to_owned()], ..job(9, 1.0) };
         let mut s = schedule(&[job(1, 2.0), after("a"), after("b"), job(99, 2.0)]);
         assert_eq!(steps(&mut s), [Start(0)]);
         s.handle_end(0, false);

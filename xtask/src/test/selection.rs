@@ -1,20 +1,16 @@
-//! Which jobs of a tier a run takes, and in which form.
+//! Which jobs of a tier a run takes.
 
-use super::changes::{Changes, Input};
 use super::jobs::Job;
-use crate::build::SAME_FEATURES;
 use crate::util;
-use crate::workspace::{HACK, Package};
 use anyhow::{Context, ensure};
 use std::cmp::Reverse;
-use std::path::Path;
 
 /// The wanted jobs, and all that they come after.
 pub fn with_prerequisites(all: Vec<Job>, is_wanted: impl Fn(&Job) -> bool) -> Vec<Job> {
     let wanted = all.iter().filter(|job| is_wanted(job)).map(|job| job.name.clone());
     let names = util::reachable(wanted.collect(), |name| {
         let job = all.iter().filter(|job| job.name == *name);
-        job.flat_map(|job| &job.needs.after).map(|name| name.to_string()).collect()
+        job.flat_map(|job| job.needs.after.clone()).collect()
     });
 
     all.into_iter().filter(|job| names.contains(&job.name)).collect()
@@ -27,7 +23,7 @@ pub fn part(all: &[Job], part: &str) -> anyhow::Result<Vec<String>> {
     let (number, count) = numbers.with_context(|| format!("--part {part}: not N/M, as in 2/3"))?;
     ensure!((1..=count).contains(&number) && count <= all.len(), "--part {part}: there is no such part");
 
-    let mut jobs: Vec<&Job> = all.iter().filter(|job| !job.is_preparation() && !job.is_on_request).collect();
+    let mut jobs: Vec<&Job> = all.iter().filter(|job| job.is_regular()).collect();
     jobs.sort_by_key(|job| Reverse(job.cost()));
     let mut parts = vec![(0, Vec::new()); count];
     for job in jobs {
@@ -39,50 +35,35 @@ pub fn part(all: &[Job], part: &str) -> anyhow::Result<Vec<String>> {
     Ok(parts.swap_remove(number - 1).1)
 }
 
-/// Limits clippy, the unit tests and their build to the crates that are touched. False if the job stays
-/// whole.
-pub fn narrow(job: &mut Job, changes: &Changes, packages: &[Package]) -> bool {
-    let folder = match (job.name.as_str(), &job.inputs[..]) {
-        _ if changes.everything.is_some() => return false,
-        ("clippy" | "build-tests", _) => "",
-        (name, [Input::Crates(folder), ..]) if name.starts_with("unit/") => folder,
-        _ => return false,
-    };
+/// Keeps the jobs that passed longest ago, until they fill so many minutes. Builds do not count.
+pub fn keep_oldest(jobs: &mut Vec<&Job>, minutes: u32, passed_at: impl Fn(&Job) -> u64) {
+    jobs.sort_by_key(|job| passed_at(job));
 
-    let is_wanted =
-        |p: &&Package| p.dir.starts_with(Path::new(folder)) && changes.crates.contains(&p.folder());
-    let crates = packages.iter().filter(is_wanted).filter(|p| p.name != HACK);
-    if job.name == "build-tests" {
-        job.command.retain(|arg| arg != "--workspace");
-        job.command.extend(SAME_FEATURES.map(str::to_owned));
-        job.command.extend(crates.flat_map(|p| ["--package".to_owned(), p.id.clone()]));
-    } else {
-        job.command.truncate(if job.name == "clippy" { 3 } else { 2 });
-        job.command.extend(crates.map(Package::folder));
-    }
-
-    true
+    let mut seconds = 0;
+    jobs.retain(|job| {
+        let has_room = seconds < minutes.saturating_mul(60);
+        seconds += job.cost();
+        has_room
+    });
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test::changes::Dependencies;
     use crate::test::jobs::{self, Tier};
 
     #[test]
     fn a_job_brings_those_that_it_comes_after() {
-        let jobs = with_prerequisites(jobs::of(Tier::Short).unwrap(), |job| job.name == "unit/osd");
+        let jobs = with_prerequisites(jobs::of(Tier::Short).unwrap(), |job| job.name == "integration/s3");
         let names: Vec<&str> = jobs.iter().map(|job| job.name.as_str()).collect();
-        assert_eq!(names, ["packages", "build", "build-tests", "unit/osd"]);
+        assert_eq!(names, ["packages", "build", "integration/s3"]);
     }
 
     #[test]
     fn each_job_is_in_one_part() {
         let all = jobs::of(Tier::Long).unwrap();
         let mut parts = ["1/3", "2/3", "3/3"].map(|name| part(&all, name).unwrap()).concat();
-        let mut names: Vec<String> =
-            all.iter().filter(|j| !j.is_preparation()).map(|j| j.name.clone()).collect();
+        let mut names: Vec<String> = all.iter().filter(|j| j.is_regular()).map(|j| j.name.clone()).collect();
         parts.sort();
         names.sort();
         assert_eq!(parts, names);
@@ -90,17 +71,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_touched_crates_are_linted_and_tested() {
-        let changes = Dependencies::read().unwrap().of(&["crates/osd/pg/tests/it/export.rs".to_owned()]);
-        let packages = crate::workspace::packages().unwrap();
-        let command = |name| {
-            let mut job = jobs::of(Tier::Short).unwrap().into_iter().find(|job| job.name == name).unwrap();
-            narrow(&mut job, &changes, &packages).then(|| job.command.join(" "))
-        };
-        assert_eq!(command("unit/osd").unwrap(), "xtask test crates/osd/pg");
+    fn the_oldest_job_is_taken_even_if_it_is_longer_than_the_time() {
+        let all = jobs::of(Tier::Long).unwrap();
+        let mut jobs: Vec<&Job> = all.iter().filter(|job| job.is_regular()).collect();
+        keep_oldest(&mut jobs, 1, |job| u64::from(job.name != "osd/thrash"));
 
-        assert_eq!(command("clippy").unwrap(), "xtask check --clippy crates/osd/pg");
-        assert!(!command("build-tests").unwrap().contains("--workspace"));
-        assert_eq!(command("sim"), None);
+        let names: Vec<&str> = jobs.iter().map(|job| job.name.as_str()).collect();
+        assert_eq!(names, ["osd/thrash"]);
     }
 }

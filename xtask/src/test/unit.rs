@@ -1,4 +1,4 @@
-//! `cargo xtask test FOLDER`: the unit tests of some crates.
+//! `cargo xtask test FOLDER` and `--oracles`: the Rust tests of some crates, and those that need stock.
 
 use crate::build::SAME_FEATURES;
 use crate::workspace::{self, Package};
@@ -7,36 +7,49 @@ use anyhow::ensure;
 use std::fs;
 use std::process::Command;
 
-/// Whether a crate's source has a block of code in a comment. rustdoc needs a second to find that it has
-/// none.
-fn may_have_doctests(package: &Package) -> bool {
-    let files = workspace::sources(&util::root().join(&package.dir).join("src"));
-    let is_fence = |line: &str| line.trim_start().starts_with("//") && line.contains("```");
-    files.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| text.lines().any(is_fence)))
+/// How a test that needs stock's tools says so. It has [`ORACLE`] in its path.
+const NEEDS_STOCK: &str = "#[ignore = \"needs stock";
+const ORACLE: &str = "oracle";
+
+fn has_oracles(package: &Package) -> bool {
+    let files = workspace::sources(&util::root().join(&package.dir));
+    let has_one = |text: String| text.lines().any(|line| line.trim_start().starts_with(NEEDS_STOCK));
+    files.iter().any(|file| fs::read_to_string(file).is_ok_and(has_one))
 }
 
-/// Runs the tests of these crates, with the profile and the features of every other build.
+/// Runs `cargo test` with the features of every other build.
+fn passes(crates: &[&Package], arguments: &[&str]) -> anyhow::Result<bool> {
+    let mut cargo = Command::new("cargo");
+    cargo.args(["test", "--locked", "--no-fail-fast"]).args(SAME_FEATURES);
+    cargo.args(crates.iter().flat_map(|p| ["--package", &p.id])).args(arguments);
+    Ok(cargo.status()?.success())
+}
+
+fn oracles_pass(crates: &[&Package]) -> anyhow::Result<bool> {
+    let crates: Vec<&Package> = crates.iter().copied().filter(|package| has_oracles(package)).collect();
+    if crates.is_empty() {
+        return Ok(true);
+    }
+
+    packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
+    passes(&crates, &["--tests", "--", "--ignored", ORACLE])
+}
+
+/// Runs the tests that compare us with stock's tools, which `cargo test` ignores.
+pub fn run_oracles() -> anyhow::Result<()> {
+    let all = workspace::packages()?;
+    ensure!(oracles_pass(&Vec::from_iter(&all))?, "tests with stock's tools failed");
+    Ok(())
+}
+
+/// Runs the tests of these crates. Without filters, their oracles follow.
 pub fn run(names: &[String], filters: &[String]) -> anyhow::Result<()> {
     let all = workspace::packages()?;
     let selected = workspace::select_all(&all, names)?;
-    if selected.iter().any(|p| p.has_integration_tests) {
-        // Stock's tools are their oracles.
-        packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
-    }
+    let arguments: Vec<&str> = ["--"].into_iter().chain(filters.iter().map(String::as_str)).collect();
 
-    let passes = |targets: &str, crates: &[&Package]| -> anyhow::Result<bool> {
-        let mut cargo = Command::new("cargo");
-        cargo.args(["test", "--locked", "--no-fail-fast", targets]).args(SAME_FEATURES);
-        cargo.args(crates.iter().flat_map(|p| ["--package", &p.id])).arg("--").args(filters);
-        // The same cases for everyone; `cargo test` by hand takes new ones each time.
-        let seed = std::env::var_os("PROPTEST_RNG_SEED").unwrap_or("1".into());
-        Ok(cargo.env("PROPTEST_RNG_SEED", seed).env("LOLIGO_ORACLES", "1").status()?.success())
-    };
-
-    let documented: Vec<&Package> = selected.iter().copied().filter(|p| may_have_doctests(p)).collect();
-    let has_passed =
-        passes("--tests", &selected)? && (documented.is_empty() || passes("--doc", &documented)?);
-    ensure!(has_passed, "tests of {} failed", names.join(" "));
+    ensure!(passes(&selected, &arguments)?, "tests of {} failed", names.join(" "));
+    ensure!(!filters.is_empty() || oracles_pass(&selected)?, "tests with stock's tools failed");
     Ok(())
 }
 
@@ -44,10 +57,20 @@ pub fn run(names: &[String], filters: &[String]) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
+    /// Otherwise no job would run it.
     #[test]
-    fn the_examples_of_the_client_crates_run() {
-        let all = workspace::packages().unwrap();
-        let has = |name| may_have_doctests(workspace::select(&all, name).unwrap()[0]);
-        assert!(has("rados") && has("rbd") && !has("rng"));
+    fn each_test_that_needs_stock_is_called_an_oracle() {
+        let mut count = 0;
+        for file in workspace::sources(&util::root().join("crates")) {
+            let text = fs::read_to_string(&file).unwrap();
+            let is_in_module = file.file_name().unwrap().to_string_lossy().contains(ORACLE);
+            for rest in text.split(NEEDS_STOCK).skip(1) {
+                let signature = rest.lines().find(|line| line.contains("fn ")).unwrap();
+                assert!(is_in_module || signature.contains(ORACLE), "{}: {signature}", file.display());
+                count += 1;
+            }
+        }
+
+        assert!(count > 0);
     }
 }

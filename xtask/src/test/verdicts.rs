@@ -1,14 +1,12 @@
-//! How each job has ended, and on which commit. A verdict holds for a week: a release is one run of all
-//! jobs on a candidate. After a mend, the short tier runs again where it is touched, and of the slower jobs
-//! only those that failed, and those of the mended subject.
+//! How each job has ended, and on which commit.
 //!
-//! Runs append to a file in `target`. `cargo xtask release --save` copies what holds to [`SAVED_VERDICTS`],
-//! which can be committed, so that another machine goes on from there.
+//! Runs append to a file in `target`. `cargo xtask release --save` copies each job's last verdict to
+//! [`SAVED_VERDICTS`], which can be committed, so that another machine goes on from there.
 
-use super::changes::{Changes, Dependencies};
+use super::changes::Changes;
 use super::jobs::{Job, Tier};
 use super::queue::{Ending, Outcome};
-use crate::releases::SAVED_VERDICTS;
+use crate::releases::{self, SAVED_VERDICTS};
 use crate::{git, page, util};
 use anyhow::Context;
 use std::collections::BTreeMap;
@@ -20,11 +18,12 @@ use std::time::{Duration, SystemTime};
 
 const LOCAL: &str = "target/test/verdicts.tsv";
 const HEAD: &str = "# tier\tjob\tresult\tcommit\tended, Unix time\twall s\tCPU s\tattempt\tmachine";
+/// How long a candidate may be mended.
 const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// One run of a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
+struct Verdict {
     tier: String,
     job: String,
     has_passed: bool,
@@ -32,7 +31,7 @@ pub struct Verdict {
     ended: u64,
     wall_seconds: u64,
     cpu_seconds: u64,
-    /// One more than the failures right before it.
+    /// One more than the job's earlier failures on this commit.
     attempt: u32,
     machine: String,
 }
@@ -40,7 +39,7 @@ pub struct Verdict {
 impl Verdict {
     fn parse(line: &str) -> Option<Verdict> {
         let fields: Vec<&str> = line.split('\t').collect();
-        let [tier, job, result, commit, ended, wall, cpu, ref rest @ ..] = fields[..] else {
+        let [tier, job, result, commit, ended, wall, cpu, attempt, machine] = fields[..] else {
             return None;
         };
 
@@ -52,10 +51,18 @@ impl Verdict {
             ended: ended.parse().ok()?,
             wall_seconds: wall.parse().ok()?,
             cpu_seconds: cpu.parse().ok()?,
-            // Release 0.4 wrote neither.
-            attempt: rest.first().map_or(Some(1), |attempt| attempt.parse().ok())?,
-            machine: rest.get(1).copied().unwrap_or("unknown").to_owned(),
+            attempt: attempt.parse().ok()?,
+            machine: machine.to_owned(),
         })
+    }
+
+    /// A pass at the second attempt is a failure: something depends on chance.
+    fn failure(&self) -> Option<Open> {
+        match (self.has_passed, self.attempt) {
+            (false, _) => Some(Open::Failed(self.commit.clone())),
+            (true, 1) => None,
+            (true, _) => Some(Open::Unsteady(self.commit.clone())),
+        }
     }
 }
 
@@ -76,7 +83,8 @@ impl fmt::Display for Verdict {
 pub enum Open {
     NeverRan,
     Failed(String),
-    Touched(String),
+    Unsteady(String),
+    Changed(String),
     UnknownCommit(String),
     Expired,
 }
@@ -86,7 +94,8 @@ impl fmt::Display for Open {
         match self {
             Open::NeverRan => write!(f, "has not run"),
             Open::Failed(commit) => write!(f, "failed on {commit}"),
-            Open::Touched(commit) => write!(f, "is touched by changes since {commit}"),
+            Open::Unsteady(commit) => write!(f, "failed on {commit} before it passed: mend the cause"),
+            Open::Changed(commit) => write!(f, "must run on the changes since {commit}"),
             Open::UnknownCommit(commit) => write!(f, "passed on {commit}, which this clone lacks"),
             Open::Expired => write!(f, "passed too long ago"),
         }
@@ -97,119 +106,117 @@ fn now() -> u64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// The last verdict on a job, if it holds. `since` has what changed after its commit, if git knows that.
-fn judge(last: &Verdict, tier: Tier, job: &Job, since: Option<&Changes>, now: u64) -> Result<(), Open> {
-    let commit = last.commit.clone();
-    let age = Duration::from_secs(now.saturating_sub(last.ended));
-    let must_run_again = |changes: &Changes| match tier {
-        Tier::Short => changes.touch(&job.inputs),
-        Tier::Long | Tier::Gate => changes.mend(job.subject, &job.inputs),
+/// Whether a job's last verdict holds. `mends` has what changed after its commit, if git knows that.
+fn judge(last: &Verdict, tier: Tier, job: &Job, mends: Option<&Changes>, now: u64) -> Result<(), Open> {
+    if let Some(failure) = last.failure() {
+        return Err(failure);
+    }
+
+    let mends = mends.ok_or_else(|| Open::UnknownCommit(last.commit.clone()))?;
+    let must_run_again = match tier {
+        Tier::Short => !mends.is_empty(),
+        Tier::Long | Tier::Gate => job.is_simulation && mends.are_about(job),
     };
-
-    match since {
-        _ if !last.has_passed => Err(Open::Failed(commit)),
-        None => Err(Open::UnknownCommit(commit)),
-        Some(changes) if must_run_again(changes) => Err(Open::Touched(commit)),
-        Some(_) if age > LIFETIME => Err(Open::Expired),
-        Some(_) => Ok(()),
-    }
-}
-
-/// The run of a job that ended last. A failure outweighs all passes before it.
-fn last<'a>(all: &'a [Verdict], tier: Tier, job: &str) -> Option<&'a Verdict> {
-    all.iter().filter(|v| v.tier == tier.name() && v.job == job).max_by_key(|v| v.ended)
-}
-
-/// The number of a job's next run: it counts the failures since its last pass.
-fn next_attempt(all: &[Verdict], tier: Tier, job: &str) -> u32 {
-    last(all, tier, job).filter(|verdict| !verdict.has_passed).map_or(1, |failure| failure.attempt + 1)
-}
-
-/// The saved verdicts, and those of this checkout.
-fn read_all() -> anyhow::Result<Vec<Verdict>> {
-    let mut all = Vec::new();
-    for file in [SAVED_VERDICTS, LOCAL] {
-        let text = fs::read_to_string(util::root().join(file)).unwrap_or_default();
-        for line in text.lines().filter(|line| !line.starts_with('#')) {
-            all.push(Verdict::parse(line).with_context(|| format!("{file} has the line {line:?}"))?);
-        }
+    if must_run_again {
+        return Err(Open::Changed(last.commit.clone()));
     }
 
-    Ok(all)
+    let age = Duration::from_secs(now.saturating_sub(last.ended));
+    if age > LIFETIME { Err(Open::Expired) } else { Ok(()) }
+}
+
+fn read_file(path: &Path) -> anyhow::Result<Vec<Verdict>> {
+    let text = fs::read_to_string(util::root().join(path)).unwrap_or_default();
+    let parse = |line| Verdict::parse(line).with_context(|| format!("{} has {line:?}", path.display()));
+    text.lines().filter(|line| !line.starts_with('#')).map(parse).collect()
 }
 
 /// The verdicts of earlier runs.
+#[derive(Default)]
 pub struct Verdicts {
+    /// The saved ones and those of this checkout, in the order in which they ended.
     all: Vec<Verdict>,
-    dependencies: Dependencies,
+    /// Those of the last release. They only tell when a job last ran.
+    released: Vec<Verdict>,
     /// What has changed after each commit, if git knows it.
-    since: BTreeMap<String, Option<Changes>>,
+    mends: BTreeMap<String, Option<Changes>>,
 }
 
 impl Verdicts {
     pub fn read() -> anyhow::Result<Verdicts> {
-        Ok(Verdicts { all: read_all()?, dependencies: Dependencies::read()?, since: BTreeMap::new() })
+        let mut all = read_file(Path::new(SAVED_VERDICTS))?;
+        all.extend(read_file(Path::new(LOCAL))?);
+        all.sort_by_key(|verdict| verdict.ended);
+
+        let release = releases::find("last")?.context("there is no release")?;
+        let released = read_file(&release.folder().join("verdicts.tsv"))?;
+        Ok(Verdicts { all, released, mends: BTreeMap::new() })
     }
 
-    /// The verdict by which a job has passed on the code of the work tree.
-    pub fn holding(&mut self, tier: Tier, job: &Job) -> Result<Verdict, Open> {
-        let last = last(&self.all, tier, &job.name).ok_or(Open::NeverRan)?;
-        let since = self.since.entry(last.commit.clone());
-        let changes = since.or_insert_with(|| self.dependencies.since(&last.commit).ok());
-        judge(last, tier, job, changes.as_ref(), now()).map(|()| last.clone())
+    fn last(&self, job: &str) -> Option<&Verdict> {
+        self.all.iter().rfind(|verdict| verdict.job == job)
     }
-}
 
-/// Writes a file of verdicts.
-pub fn write(path: &Path, verdicts: &[Verdict]) -> anyhow::Result<()> {
-    let lines: String = verdicts.iter().map(|verdict| format!("{verdict}\n")).collect();
-    fs::write(path, format!("{HEAD}\n{lines}")).with_context(|| path.display().to_string())
+    /// How a job's last run has failed, in whichever tier.
+    pub fn failure(&self, job: &Job) -> Option<Open> {
+        self.last(&job.name)?.failure()
+    }
+
+    /// When a job last passed, in Unix time. Zero if it never has, or has failed since.
+    pub fn passed_at(&self, job: &Job) -> u64 {
+        match self.last(&job.name) {
+            Some(last) if last.failure().is_some() => 0,
+            Some(last) => last.ended,
+            None => self.released.iter().filter(|v| v.job == job.name).map(|v| v.ended).max().unwrap_or(0),
+        }
+    }
+
+    /// Whether a job has passed in this tier, on the candidate in the work tree.
+    pub fn holds(&mut self, tier: Tier, job: &Job) -> Result<(), Open> {
+        if let Some(failure) = self.failure(job) {
+            return Err(failure);
+        }
+
+        let last = self.all.iter().rfind(|v| v.tier == tier.name() && v.job == job.name);
+        let last = last.ok_or(Open::NeverRan)?;
+        let mends = self.mends.entry(last.commit.clone()).or_insert_with(|| Changes::since(&last.commit).ok());
+        judge(last, tier, job, mends.as_ref(), now())
+    }
+
+    fn next_attempt(&self, job: &str, commit: &str) -> u32 {
+        let on_commit = self.all.iter().rfind(|verdict| verdict.job == job && verdict.commit == commit);
+        on_commit.map_or(1, |last| last.attempt + u32::from(!last.has_passed))
+    }
+
+    /// Writes each job's last verdict in each tier.
+    pub fn write(&self, path: &Path) -> anyhow::Result<()> {
+        let last: BTreeMap<_, _> = self.all.iter().map(|v| ((&v.tier, &v.job), v)).collect();
+        let lines: String = last.values().map(|verdict| format!("{verdict}\n")).collect();
+        fs::write(path, format!("{HEAD}\n{lines}")).with_context(|| path.display().to_string())
+    }
 }
 
 /// Keeps each verdict as its job ends, so that a run that is broken off loses none.
 pub struct Recorder {
     tier: Tier,
     commit: String,
-    machine: String,
-    earlier: Vec<Verdict>,
-    dependencies: Dependencies,
-    /// All files that differed from the commit at some time of the run.
-    edited: Vec<String>,
-    /// What they touch.
-    changes: Changes,
+    earlier: Verdicts,
+    /// Whether the work tree has differed from the commit at some time of the run.
+    was_edited: bool,
 }
 
 impl Recorder {
     /// For a run that starts now.
     pub fn new(tier: Tier) -> anyhow::Result<Recorder> {
-        let mut recorder = Recorder {
-            tier,
-            commit: git::head()?,
-            machine: page::machine(),
-            earlier: read_all()?,
-            dependencies: Dependencies::read()?,
-            edited: Vec::new(),
-            changes: Changes::default(),
-        };
-        recorder.note_edits()?;
-        Ok(recorder)
+        let commit = git::head()?;
+        let was_edited = !Changes::since(&commit)?.is_empty();
+        Ok(Recorder { tier, commit, earlier: Verdicts::read()?, was_edited })
     }
 
-    fn note_edits(&mut self) -> anyhow::Result<()> {
-        let mut new = git::changed_since(&self.commit)?;
-        new.retain(|path| !self.edited.contains(path));
-        if !new.is_empty() {
-            self.edited.extend(new);
-            self.changes = self.dependencies.of(&self.edited);
-        }
-
-        Ok(())
-    }
-
-    /// Notes how a job has ended. A job that uncommitted changes touch says nothing about the commit.
+    /// Notes how a job has ended. A run in an edited tree says nothing about the commit.
     pub fn record(&mut self, job: &Job, outcome: &Outcome) -> anyhow::Result<()> {
-        self.note_edits()?;
-        if job.is_preparation() || outcome.ending == Ending::NotRun || self.changes.touch(&job.inputs) {
+        self.was_edited = self.was_edited || !Changes::since(&self.commit)?.is_empty();
+        if self.was_edited || job.is_preparation() || outcome.ending == Ending::NotRun {
             return Ok(());
         }
 
@@ -221,8 +228,8 @@ impl Recorder {
             ended: now(),
             wall_seconds: outcome.wall.as_secs(),
             cpu_seconds: outcome.cpu.as_secs(),
-            attempt: next_attempt(&self.earlier, self.tier, &job.name),
-            machine: self.machine.clone(),
+            attempt: self.earlier.next_attempt(&job.name, &self.commit),
+            machine: page::machine(),
         };
 
         let mut file = fs::OpenOptions::new().create(true).append(true).open(util::root().join(LOCAL))?;
@@ -235,11 +242,17 @@ mod tests {
     use super::*;
     use crate::test::jobs;
 
-    fn verdict(line: &str) -> Verdict {
-        let line = format!("{line} 1 here").replace(' ', "\t");
+    /// From its tier, job, result, commit, time and attempt.
+    fn verdict(words: &str) -> Verdict {
+        let (start, attempt) = words.rsplit_once(' ').unwrap();
+        let line = format!("{start} 60 30 {attempt} here").replace(' ', "\t");
         let verdict = Verdict::parse(&line).unwrap();
         assert_eq!(verdict.to_string(), line);
         verdict
+    }
+
+    fn verdicts(lines: &[&str]) -> Verdicts {
+        Verdicts { all: lines.iter().map(|line| verdict(line)).collect(), ..Verdicts::default() }
     }
 
     fn job(tier: Tier, name: &str) -> Job {
@@ -247,48 +260,53 @@ mod tests {
     }
 
     #[test]
-    fn the_last_run_in_the_same_tier_counts() {
-        let all = ["long sim failed b 20 1 1", "long sim passed a 10 1 1", "short sim passed c 30 1 1"]
-            .map(verdict);
-        assert_eq!(last(&all, Tier::Long, "sim"), Some(&all[0]));
-        assert_eq!(last(&all, Tier::Long, "fuzz"), None);
-        assert_eq!(Verdict::parse("long\tsim\tpassed"), None);
+    fn a_pass_at_the_second_attempt_is_a_failure_until_the_next_commit() {
+        let failed = verdicts(&["gate sim failed a 10 1"]);
+        assert_eq!(failed.next_attempt("sim", "a"), 2);
+        assert_eq!(failed.next_attempt("sim", "b"), 1);
+
+        let repeated = verdicts(&["gate sim failed a 10 1", "gate sim passed a 20 2"]);
+        assert_eq!(repeated.failure(&job(Tier::Gate, "sim")), Some(Open::Unsteady("a".into())));
+        assert_eq!(repeated.next_attempt("sim", "a"), 2);
     }
 
     #[test]
-    fn attempts_count_from_the_last_pass() {
-        let all = ["long sim failed b 20 1 1", "long fuzz passed a 10 1 1"].map(verdict);
-        assert_eq!(["sim", "fuzz", "guest"].map(|job| next_attempt(&all, Tier::Long, job)), [2, 1, 1]);
+    fn the_long_tier_can_fail_a_candidate_but_not_pass_it() {
+        let sim = job(Tier::Gate, "sim");
+        let mut failed_later = verdicts(&["gate sim passed a 10 1", "long sim failed b 20 1"]);
+        assert_eq!(failed_later.holds(Tier::Gate, &sim), Err(Open::Failed("b".into())));
+        assert_eq!(verdicts(&["long sim passed a 10 1"]).holds(Tier::Gate, &sim), Err(Open::NeverRan));
     }
 
     #[test]
-    fn a_mend_reopens_the_short_tier_and_the_slow_jobs_of_its_subject() {
-        let dependencies = Dependencies::read().unwrap();
-        let passed = verdict("any job passed a 10 1 1");
-        let holds = |tier, name, path: &str| {
-            let changes = dependencies.of(&["Cargo.toml".to_owned(), path.to_owned()]);
-            judge(&passed, tier, &job(tier, name), Some(&changes), 10).is_ok()
-        };
+    fn a_failed_job_counts_as_the_oldest() {
+        let mut known = verdicts(&["long sim passed a 10 1", "long fuzz passed a 20 1", "long sim failed b 30 1"]);
+        known.released = vec![verdict("long torture passed z 5 1")];
 
-        const PG: &str = "crates/osd/pg/src/lib.rs";
-        assert!(!holds(Tier::Short, "demo", PG));
-        assert!(!holds(Tier::Long, "torture", PG));
-        assert!(holds(Tier::Long, "torture-cloud", PG));
-        assert!(!holds(Tier::Long, "torture-cloud", "xtask/src/torture.rs"));
-        assert!(holds(Tier::Gate, "advisories", PG));
-        assert!(!holds(Tier::Gate, "advisories", "Cargo.lock"));
+        let passed_at = ["sim", "fuzz", "torture", "guest"].map(|name| known.passed_at(&job(Tier::Long, name)));
+        assert_eq!(passed_at, [0, 20, 5, 0]);
+    }
+
+    #[test]
+    fn a_mend_reopens_ci_and_the_simulations_of_its_subject() {
+        let passed = verdict("any job passed a 10 1");
+        let mends = Changes::of(vec!["crates/osd/pg/src/lib.rs".to_owned()]);
+        let holds = |tier, name| judge(&passed, tier, &job(tier, name), Some(&mends), 10).is_ok();
+
+        assert!(!holds(Tier::Short, "integration/s3"));
+        assert!(!holds(Tier::Gate, "sim"));
+        assert!(holds(Tier::Gate, "sim-fs"));
+        assert!(holds(Tier::Gate, "torture"));
     }
 
     #[test]
     fn only_a_pass_of_this_week_on_a_known_commit_holds() {
-        let sim = job(Tier::Long, "sim");
-        let passed = verdict("long sim passed a 0 1 1");
-        let failed = verdict("long sim failed a 0 1 1");
-        let nothing = Changes::default();
+        let sim = job(Tier::Gate, "sim");
+        let passed = verdict("gate sim passed a 0 1");
+        let nothing = Changes::of(Vec::new());
 
-        let after = |days: u64| judge(&passed, Tier::Long, &sim, Some(&nothing), days * 86_400);
+        let after = |days: u64| judge(&passed, Tier::Gate, &sim, Some(&nothing), days * 86_400);
         assert_eq!([after(7), after(8)], [Ok(()), Err(Open::Expired)]);
-        assert_eq!(judge(&passed, Tier::Long, &sim, None, 0), Err(Open::UnknownCommit("a".into())));
-        assert_eq!(judge(&failed, Tier::Long, &sim, Some(&nothing), 0), Err(Open::Failed("a".into())));
+        assert_eq!(judge(&passed, Tier::Gate, &sim, None, 0), Err(Open::UnknownCommit("a".into())));
     }
 }

@@ -1,125 +1,135 @@
-//! The jobs of the long tier.
+//! The long tier's jobs that run the program.
 
-use super::job::{
-    Job, PROGRAM, Tier, build, build_dev, build_dist, packages, rows_of, script, seeds, torture,
-};
-use crate::test::scripts::SCENARIOS;
-use crate::util;
+use super::job::{Job, PROGRAM};
+use super::preparation::build_of;
+use super::scripts::{Row, SCENARIOS, SCRIPTS};
+use crate::clients::{ROOTS, Script};
+use crate::{integration, releases, util};
+use anyhow::Context;
 
 fn scenario(&(name, seconds): &(&str, u32)) -> Job {
     let file = format!("tests/deploy/stories/{name}.py");
-    let mut job = Job::new(&format!("deploy/{name}"), "tools", &format!("xtask deploy {name}"), seconds, 0.7);
     let text = std::fs::read_to_string(util::root().join(&file)).unwrap_or_default();
-    job = job.sharing(!text.lines().any(|line| line == "# runs-alone"));
+    let mut job = Job::new(&format!("deploy/{name}"), PROGRAM, &format!("xtask deploy {name}"), seconds, 0.7);
     if text.contains("RELEASED") {
-        job = job.after(&["build-released"]);
+        job = job.after(&[&build_of("0.2")]);
     }
 
-    job.running(PROGRAM).reading("tests/deploy/run.py").reading(&file).shipped().in_lab()
+    let runs_alone = text.lines().any(|line| line == "# runs-alone");
+    job.sharing(!runs_alone).reading("tests/deploy/run.py").reading(&file).shipped().in_lab()
 }
 
-/// The crates that call `testkit::stride`. The job `hostile-requests` runs what this one skips.
-const SWEEPS: &str =
-    "xtask test agent-core cloud-core cls crush rbd-core sim -- --skip routes:: --skip scoped_roles::";
+/// The long form of a file of `tests/integration`.
+fn long_form(&(name, subjects, seconds, cores): &Row) -> Job {
+    let file = integration::file_of(name);
+    let job = Job::new(name, subjects, "xtask pytest", seconds, cores).args(&[&file]);
+    job.reading(&file).shipped().env("LOLIGO_LONG", "1")
+}
+
+fn script(name: &str, &(_, subjects, seconds, cores): &Row, script: &Script) -> Job {
+    let mut job = Job::new(name, subjects, &format!("xtask clients {}", script.name), seconds, cores)
+        .reading(&format!("tests/clients/{}.", script.name))
+        .sharing(!script.has_directive("runs-alone"))
+        .shipped()
+        .env("LOLIGO_LONG", "1")
+        .env("FULL_ROUNDS", "5")
+        .env("RELAY_ROUNDS", "6")
+        .env("RELAY_KILLS", "2");
+
+    if let Some((folder, _)) = script.name.split_once('/') {
+        job = job.reading(&format!("tests/clients/{folder}/lib.sh"));
+        job = job.reading(&format!("tests/clients/{folder}/support/"));
+    }
+
+    if script.has_directive("needs-stock-daemons") {
+        job = job.memory(3000);
+    }
+
+    if !script.values("needs-example").is_empty() {
+        job = job.after(&["build"]);
+    }
+
+    for preparation in ["python-tools", "horizon"].into_iter().chain(ROOTS) {
+        if script.has_directive(&format!("needs-{preparation}")) {
+            job = job.after(&[preparation]);
+        }
+    }
+
+    if script.boots_guests() {
+        job = job.with_guests();
+    }
+
+    if script.has_directive("downloads") { job } else { job.isolated() }
+}
+
+/// A row's job, or one for each release that its script runs.
+fn jobs_of(row: &Row) -> anyhow::Result<Vec<Job>> {
+    let name = row.0;
+    if integration::has_test(name) {
+        return Ok(vec![long_form(row)]);
+    }
+
+    let file = Script::named(name)?;
+    let releases = file.releases()?;
+    if releases.is_empty() {
+        return Ok(vec![script(name, row, &file)]);
+    }
+
+    let of_release = |number: &str| {
+        script(&format!("{name}@{number}"), row, &file).args(&["--release", number]).after(&[&build_of(number)])
+    };
+    Ok(releases.iter().map(|release| of_release(&release.number)).collect())
+}
+
+fn torture(name: &str, subjects: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
+    Job::new(name, subjects, line, seconds, cores).reading("tests/torture/").shipped().isolated()
+}
 
 fn scale(name: &str, subjects: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
-    Job::on_cluster(name, subjects, line, seconds, cores)
-        .of_crates("crates/testing/crowd")
-        .reading("xtask/src/scale.rs")
-        .reading("xtask/src/scale")
-        .built()
-        .isolated()
+    Job::new(name, subjects, line, seconds, cores).reading("crates/testing/crowd/").built().isolated()
 }
 
-pub fn jobs() -> anyhow::Result<Vec<Job>> {
-    let root = util::root().to_string_lossy().into_owned();
-    let install = build("cargo-install", "cargo install --locked --force --root target/install --git", 500);
-    let installed = Job::new("cloud/installed-from-git", "tools", "xtask clients cloud/installed", 60, 0.8);
-    let sim = |name, flags: &str, seconds| {
-        seeds(name, "osd", "testing/sim", &format!("xtask sim {flags}"), seconds).built()
-    };
+/// What a newcomer does, as a user without root.
+fn newcomer(name: &str, subjects: &'static str, line: &str, seconds: u32) -> Job {
+    let job = Job::new(&format!("newcomer/{name}"), subjects, line, seconds, 1.0);
+    job.reading("tests/newcomer/").after(&["packages", "build"])
+}
 
-    let tests = |name, subject, folder, line, seconds| {
-        seeds(name, subject, folder, line, seconds).after(&["packages", "build"])
-    };
+pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
+    let last = releases::find("last")?.context("there is no release")?;
+    let soak = Job::new("soak", PROGRAM, &format!("xtask soak --minutes 30 --seed {first_seed}"), 2300, 2.0)
+        .after(&[&build_of(&last.number)])
+        .reading("tests/deploy/soak/")
+        .shipped()
+        .in_lab()
+        .alone();
+
+    let installed = util::root().join("target/install/bin/loligo");
+    let from_git = Job::new("cloud/installed-from-git", PROGRAM, "xtask clients cloud/installed", 60, 0.8)
+        .reading("tests/clients/cloud/installed.sh")
+        .shipped()
+        .after(&["cargo-install"])
+        .with_guests()
+        .isolated()
+        .env("PROGRAM", &installed.to_string_lossy());
+
     let mut jobs = vec![
-        packages().args(&["--long"]),
-        build_dev(),
-        Job::new("python-tools", "", "xtask build --python-tools", 90, 0.8).after(&["packages"]),
-        Job::new("horizon", "", "xtask build --horizon", 60, 0.8).after(&["packages"]),
-        build_dist(),
-        build("build-released", "xtask build --released 0.2..", 400),
-        install.args(&[&format!("file://{root}"), "loligo"]),
-        installed
-            .running(PROGRAM)
-            .reading("tests/clients/cloud/installed.sh")
-            .shipped()
-            .after(&["cargo-install"])
-            .with_guests()
-            .env("PROGRAM", &format!("{root}/target/install/bin/loligo")),
-        torture("torture", "osd", "xtask torture", 180, 1.0).shipped(),
-        torture("torture-cloud", "cloud host", "xtask torture --cloud", 245, 0.5).shipped(),
+        soak,
+        from_git,
+        torture("torture", "osd", "xtask torture", 180, 1.0),
+        torture("torture-cloud", "cloud host", "xtask torture --cloud", 245, 0.5),
         scale("scale", "mon", "xtask scale --osds 50 --pgs 1500 --seconds 3", 40, 0.5),
-        scale("scale-cloud", "cloud host", "xtask scale --cloud --hosts 200 --servers 1000", 55, 1.0)
-            .reading("xtask/src/bench/cloud.rs")
-            .reading("tests/bench/cloud.py"),
-        Job::new("guest", "cloud", "xtask guest", 20, 1.0).running("").shipped().with_guests(),
-        Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 100, 1.7).of_crates("fuzz").built(),
-        sim("sim", "--seeds 500", 400),
-        sim("sim-erasure", "--erasure --seeds 500", 600),
-        sim("sim-cruel", "--cruel --seeds 500", 500),
-        sim("sim-cruel-erasure", "--cruel --erasure --seeds 300", 600),
-        sim("sim-trimmed-maps", "--cruel --inject trim-without-primary", 20),
-        sim("sim-peered", "--cruel --inject peered-counts-as-started", 100),
-        sim("sim-lost-osd", "--cruel --inject lost-osd-vouches", 100),
-        sim("sim-new-disk", "--cruel --inject new-disk-vouches", 20),
-        sim("sim-map-gap", "--cruel --inject gap-counts-as-idle", 50),
-        sim("sim-skipped-maps", "--cruel --inject skips-kept-maps", 50),
-        sim("sim-last-copy", "--cruel --inject purges-while-unfound", 50),
-        sim("sim-stand-in", "--cruel --inject waits-for-dead-stand-in", 20),
-        sim("sim-held-messages", "--cruel --inject drops-held-messages", 100),
-        sim("sim-forgetful-shard", "--cruel --erasure --inject shortest-shard-log-wins", 20),
-        sim("sim-undo", "--inject undo-forgets-data", 60),
-        sim("sim-shard-log", "--inject longest-shard-log-wins", 60),
-        sim("sim-delta", "--inject delta-forgets-old-data", 20),
-        sim("sim-split", "--inject split-forgets-requests", 10),
-        sim("sim-merge", "--inject merge-forgets-requests", 60),
-        sim("sim-old-copy", "--inject merge-trusts-old-copy", 40),
-        tests("sim-planted", "osd", "testing/sim", "xtask test sim -- --ignored", 100),
-        tests("sim-pg", "osd", "osd/pg", "xtask test pg -- --include-ignored", 100),
-        tests("sim-store", "osd", "osd/store-core", "xtask test store-core", 60),
-        seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 120).built(),
-        seeds("sim-rbd", "client", "testing/rbd-sim", "xtask sim --rbd", 60).built(),
-        seeds("sim-rbd-planted", "client", "testing/rbd-sim", "xtask sim --rbd --inject all", 60).built(),
-        seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3", 50).built(),
-        seeds("sim-s3-planted", "gateway", "testing/s3-sim", "xtask sim --s3 --inject all", 30).built(),
-        tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 400),
-        seeds("sim-quorum", "consensus", "consensus/quorum", "xtask sim --quorum", 100),
-        tests("sim-counters", "consensus", "consensus/counters", "xtask test counters", 100)
-            .env("COUNTERS_SEEDS", "300"),
-        tests("sim-cloud", "host", "host/agent-core", "xtask sim --cloud --seeds 100", 400),
-        tests("rbd-migration", "client", "client/rbd-core", "xtask test rbd-core -- migration::", 100)
-            .env("MIGRATION_SEEDS", "8"),
-        tests(
-            "hostile-requests",
-            "cloud",
-            "cloud/cloud-core",
-            "xtask test cloud-core -- routes:: scoped_roles::",
-            180,
-        )
-        .env("LOLIGO_LONG", "1"),
-        Job::new("sweeps", "testing", SWEEPS, 400, 2.0)
-            .of_crates("crates")
-            .after(&["packages", "build"])
-            .env("LOLIGO_LONG", "1"),
+        scale("scale-cloud", "cloud host", "xtask scale --cloud --hosts 200 --servers 1000", 55, 1.0),
+        Job::new("guest", "cloud tools", "xtask guest", 20, 1.0).shipped().with_guests(),
+        Job::new("advisories", "", "xtask check --advisories", 300, 1.0).reading("Cargo.lock"),
+        newcomer("demo", "tools cloud host", "tests/newcomer/as_user.sh cargo xtask demo", 120),
+        newcomer("tests", "testing", "tests/newcomer/test_command.sh", 500),
+        newcomer("steady", "testing", "tests/newcomer/steady.sh", 5400).alone().on_request(),
     ];
 
     jobs.extend(SCENARIOS.iter().map(scenario));
-    for row in rows_of(Tier::Long) {
-        jobs.extend(script(row, Tier::Long)?.into_iter().map(|job| {
-            let job = job.shipped().env("LOLIGO_LONG", "1");
-            job.env("FULL_ROUNDS", "5").env("RELAY_ROUNDS", "6").env("RELAY_KILLS", "2")
-        }));
+    for row in SCRIPTS {
+        jobs.extend(jobs_of(row)?);
     }
 
     Ok(jobs)

@@ -1,72 +1,76 @@
 //! The jobs of each tier.
 
-mod gate;
+mod benchmarks;
 mod job;
 mod long;
+mod preparation;
+mod scripts;
 mod short;
+mod simulations;
 
-use super::scripts::{SCENARIOS, SCRIPTS};
-use crate::clients::{ROOTS, Script};
-use crate::{util, workspace};
-use anyhow::ensure;
-pub use job::{Job, Tier, scripts_of};
+use crate::build::Profile;
+use crate::{git, releases};
+use anyhow::{Context, ensure};
+pub use job::{Job, Tier};
 
-/// Fails if a script, a story or a crate would run in no tier.
-pub fn ensure_all_have_rows() -> anyhow::Result<()> {
-    const TABLE: &str = "xtask/src/test/scripts.rs";
-    for Script { name, .. } in Script::all()? {
-        ensure!(SCRIPTS.iter().any(|row| row.0 == name), "{name} has no row in {TABLE}");
-    }
+const RELEASE_LIST: &str = include_str!("../../../release-list.txt");
 
-    for file in std::fs::read_dir(util::root().join("tests/deploy/stories"))? {
-        let file = file?.file_name().to_string_lossy().into_owned();
-        let has_row = file.strip_suffix(".py").is_none_or(|name| SCENARIOS.iter().any(|row| row.0 == name));
-        ensure!(has_row, "the story {file} has no row in {TABLE}");
-    }
+fn of_long_tier() -> anyhow::Result<Vec<Job>> {
+    let first_seed = simulations::first_seed(&git::head().unwrap_or_default());
 
-    for package in workspace::packages()? {
-        let dir = package.dir.strip_prefix("crates").unwrap_or(&package.dir);
-        let has_row = short::UNIT.iter().any(|row| dir.starts_with(row.0));
-        ensure!(has_row, "{} has no row in {}", dir.display(), Tier::Short.source());
-    }
-
-    Ok(())
+    let mut jobs = simulations::jobs(first_seed);
+    jobs.extend(long::jobs(first_seed)?);
+    jobs.extend(benchmarks::jobs());
+    Ok(jobs)
 }
 
-/// Adds a job that fetches each root of Debian that a script enters, before the first such script.
-fn add_roots(jobs: &mut Vec<Job>) {
-    for root in ROOTS {
-        let Some(first) = jobs.iter().position(|job| job.needs.after.contains(&root)) else { continue };
-        let fetch = Job::new(root, "", &format!("xtask build --root {root}"), 200, 0.6);
-        jobs.insert(first, fetch.after(&["packages"]));
+/// The jobs that the release's list names, and those that run on request.
+fn of_gate() -> anyhow::Result<Vec<Job>> {
+    let last = releases::find("last")?.context("there is no release")?;
+    let lines = RELEASE_LIST.lines().filter(|line| !line.starts_with('#'));
+    let words = lines.flat_map(str::split_whitespace);
+    let names: Vec<String> = words.map(|name| name.replace("@last", &format!("@{}", last.number))).collect();
+
+    let mut jobs = of_long_tier()?;
+    for name in &names {
+        ensure!(jobs.iter().any(|job| job.name == *name), "xtask/release-list.txt names no job: {name}");
     }
+
+    jobs.retain(|job| job.is_on_request || names.contains(&job.name));
+    Ok(jobs)
 }
 
 /// The jobs of a tier. Each stands behind those that it comes after.
 pub fn of(tier: Tier) -> anyhow::Result<Vec<Job>> {
-    let mut jobs = match tier {
-        Tier::Short => short::jobs(),
-        Tier::Long => long::jobs(),
-        Tier::Gate => gate::jobs(),
-    }?;
-    add_roots(&mut jobs);
+    Profile::Dist.unless_chosen()?;
 
-    let with_source = |job: Job| if job.is_preparation() { job } else { job.reading(&tier.source()) };
-    Ok(jobs.into_iter().map(with_source).collect())
+    let mut jobs = preparation::jobs(tier)?;
+    jobs.extend(match tier {
+        Tier::Short => short::jobs(),
+        Tier::Long => of_long_tier()?,
+        Tier::Gate => of_gate()?,
+    });
+    Ok(jobs)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::scripts::{SCENARIOS, SCRIPTS};
     use super::*;
-    use crate::releases;
-    use crate::test::changes::Input;
+    use crate::clients::Script;
+    use crate::{integration, util, workspace};
+    use std::fs;
+
+    fn has_row(name: &str) -> bool {
+        SCRIPTS.iter().any(|row| row.0 == name)
+    }
 
     #[test]
     fn names_are_unique_and_each_job_stands_behind_those_that_it_comes_after() {
-        for tier in Tier::ALL {
+        for tier in [Tier::Short, Tier::Long, Tier::Gate] {
             let mut seen = Vec::new();
             for job in of(tier).unwrap() {
-                assert!(job.needs.after.iter().all(|name| seen.contains(&name.to_string())), "{}", job.name);
+                assert!(job.needs.after.iter().all(|name| seen.contains(name)), "{}", job.name);
                 assert!(!seen.contains(&job.name), "{}", job.name);
                 seen.push(job.name);
             }
@@ -74,21 +78,37 @@ mod tests {
     }
 
     #[test]
-    fn a_job_has_inputs_that_exist_or_prepares_another() {
-        for jobs in Tier::ALL.map(|tier| of(tier).unwrap()) {
-            for job in &jobs {
-                let is_awaited = jobs.iter().any(|other| other.needs.after.contains(&job.name.as_str()));
-                assert_eq!(job.is_preparation(), is_awaited, "{}", job.name);
-
-                let exists = |input: &&Input| match input {
-                    Input::Subject(name) => util::root().join("crates").join(name).is_dir(),
-                    Input::Crates(path) => util::root().join(path).is_dir(),
-                    // (Some stories are functions of run.py.)
-                    Input::Files(path) => util::root().join(path).exists() || path.contains("/stories/"),
-                    Input::Tree => true,
-                };
-                assert_eq!(job.inputs.iter().find(|input| !exists(input)), None, "{}", job.name);
+    fn each_subject_is_a_folder() {
+        for job in [Tier::Short, Tier::Long].into_iter().flat_map(|tier| of(tier).unwrap()) {
+            for path in job.paths.iter().filter(|path| path.starts_with("crates/")) {
+                assert!(util::root().join(path).is_dir(), "{}: {path}", job.name);
             }
+        }
+    }
+
+    #[test]
+    fn each_script_and_story_has_a_job() {
+        for script in Script::all().unwrap() {
+            assert!(has_row(&script.name), "{} has no row in scripts.rs", script.name);
+            assert!(!integration::has_test(&script.name), "{} is a script and a test", script.name);
+        }
+
+        for file in workspace::files_below(&util::root().join("tests/deploy/stories"), "py") {
+            let name = file.file_stem().unwrap();
+            assert!(name == "soak" || SCENARIOS.iter().any(|row| row.0 == name), "{name:?} has no row");
+        }
+    }
+
+    #[test]
+    fn each_test_is_in_a_group_and_each_long_form_has_a_job() {
+        let grouped: Vec<&str> = short::GROUPS.iter().flat_map(|group| group.1.split(' ')).collect();
+        for name in integration::all_tests() {
+            let folder = name.split('/').next().unwrap();
+            assert!(grouped.contains(&folder), "{folder} is in no group of short.rs");
+
+            let text = fs::read_to_string(util::root().join(integration::file_of(&name))).unwrap();
+            let has_long_form = text.contains("mark.long") || text.contains("IS_LONG");
+            assert_eq!(has_row(&name), has_long_form, "the row of {name} in scripts.rs");
         }
     }
 
@@ -97,7 +117,9 @@ mod tests {
         let all = of(Tier::Long).unwrap();
         let job = all.iter().find(|job| job.name == "mixed/upgrade_clients@0.4").unwrap();
         assert!(job.is_isolated);
-        assert!(["ceph-14", "ceph-18", "ceph-20"].iter().all(|root| job.needs.after.contains(root)));
+        for root in ["ceph-14", "ceph-18", "ceph-20"] {
+            assert!(job.needs.after.iter().any(|name| name == root));
+        }
     }
 
     #[test]
