@@ -2,7 +2,7 @@
 //!
 //! It tells a fault of the guest from one of the cloud. The scripts are those of `loligo up --cloud`.
 
-use crate::{packages, util};
+use crate::{guest_packages, packages, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -13,9 +13,8 @@ use std::time::Duration;
 const SCRIPTS: &str = "crates/tools/up/src/up_cloud/guest";
 
 const BUILD: &str = r#"for name in init rc lease; do cp "$0/$name.sh" $name; done
-kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: //p')
-apt-get -qq download "$kernel" busybox-static
-dpkg-deb --extract linux-image-*.deb kernel; dpkg-deb --extract busybox-static_*.deb busybox
+dpkg-deb --extract "$1"/linux-image-[0-9]*.deb kernel
+dpkg-deb --extract "$1"/busybox-static_*.deb busybox
 sh "$0/build.sh"
 mv disk.raw ../guest.raw"#;
 
@@ -33,7 +32,11 @@ pub fn build(folder: &str) -> anyhow::Result<PathBuf> {
     fs::create_dir_all(&work)?;
 
     let mut build = Command::new("sh");
-    build.args(["-ec", BUILD]).arg(util::root().join(SCRIPTS)).current_dir(&work);
+    build
+        .args(["-ec", BUILD])
+        .arg(util::root().join(SCRIPTS))
+        .arg(guest_packages::pool()?)
+        .current_dir(&work);
     util::with_heartbeat("building", || util::run_limited(&mut build, Duration::from_secs(600)))?;
     fs::remove_dir_all(&work)?;
     Ok(work.with_file_name("guest.raw"))

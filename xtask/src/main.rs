@@ -14,6 +14,7 @@ mod deploy;
 mod fuzz;
 mod git;
 mod guest;
+mod guest_packages;
 mod image;
 mod packages;
 mod page;

@@ -1,6 +1,6 @@
 //! Debian packages that tasks need, installed by `apt-get` when they are missing (as root, as CI runs).
 
-use crate::util;
+use crate::{guest_packages, util};
 use anyhow::Context;
 use std::fs;
 use std::path::PathBuf;
@@ -140,18 +140,26 @@ fn is_installed(known: &str, spec: &str) -> bool {
     known.lines().any(|line| line.starts_with(&start))
 }
 
-/// Installs what is missing of `packages`. Does nothing, and needs no rights, when all are there.
-pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
+pub fn is_debian_12() -> bool {
+    fs::read_to_string("/etc/debian_version").is_ok_and(|version| version.starts_with("12"))
+}
+
+/// Those of `packages` that are not installed, as arguments of `apt-get install`.
+pub fn missing<'a>(packages: &[&'a str]) -> Vec<&'a str> {
     let query =
         Command::new("dpkg-query").args(["-W", "-f", "${db:Status-Status} ${Package} ${Version}\n"]).output();
     let known = query.map(|out| String::from_utf8_lossy(&out.stdout).into_owned()).unwrap_or_default();
 
     // The versions are Debian 12's, which must win over its backports.
-    let is_debian_12 =
-        fs::read_to_string("/etc/debian_version").is_ok_and(|version| version.starts_with("12"));
+    let is_debian_12 = is_debian_12();
     let packages =
         packages.iter().map(|spec| if is_debian_12 { spec } else { spec.split('=').next().unwrap_or(spec) });
-    let missing: Vec<&str> = packages.filter(|p| !is_installed(&known, p)).collect();
+    packages.filter(|p| !is_installed(&known, p)).collect()
+}
+
+/// Installs what is missing of `packages`. Does nothing, and needs no rights, when all are there.
+pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
+    let missing = missing(packages);
     if missing.is_empty() {
         return Ok(());
     }
@@ -176,11 +184,9 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-const UNPACK_KERNEL: &str = r#"apt-get -qq update
-kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: //p')
-isns=$(apt-cache depends open-iscsi | grep -om1 'libisns.*')
-apt-get -qq download "$kernel" busybox-static open-iscsi libopeniscsiusr "$isns"
-for deb in *.deb; do dpkg-deb --extract "$deb" .; rm "$deb"; done
+const UNPACK_KERNEL: &str = r#"for name in 'linux-image-[0-9]' busybox-static open-iscsi libopeniscsiusr libisns; do
+  dpkg-deb --extract "$0"/$name*.deb .
+done
 for folder in bin lib sbin; do [ -e $folder ] || ln -s usr/$folder .; done
 depmod -b . "$(ls lib/modules)""#;
 
@@ -235,10 +241,8 @@ pub fn guest_kernel() -> anyhow::Result<PathBuf> {
         fs::create_dir_all(&partial)?;
 
         let mut unpack = Command::new("sh");
-        util::run_limited(
-            unpack.args(["-ec", UNPACK_KERNEL]).current_dir(&partial),
-            Duration::from_secs(600),
-        )?;
+        unpack.args(["-ec", UNPACK_KERNEL]).arg(guest_packages::pool()?).current_dir(&partial);
+        util::run_limited(&mut unpack, Duration::from_secs(600))?;
         fs::rename(&partial, &folder)?;
     }
 
