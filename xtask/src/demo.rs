@@ -3,10 +3,17 @@
 //! A cluster and a cloud come up, and a server boots from a volume. Its guest writes a file, which survives
 //! kill -9 of an OSD and of the cloud. Every command is shown before it runs. The demo fails when a command
 //! does.
+//!
+//! For root, missing packages are installed, and the cloud runs on the machine itself. For anybody else it
+//! runs in a user namespace.
+
+mod namespace;
+mod prerequisites;
 
 use crate::build::{self, Profile};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
+use namespace::Namespace;
 use std::fs;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
@@ -22,12 +29,17 @@ struct Shell {
     dir: PathBuf,
     /// Lines that run before each command, since each has a process of its own.
     settings: String,
+    /// Where the commands run, unless the user is root.
+    namespace: Option<Namespace>,
 }
 
 impl Shell {
-    fn command(&self, line: &str) -> Command {
-        let mut c = Command::new("bash");
-        c.args(["-ec", &format!("{}{line}", self.settings)]).env("D", &self.dir).stdin(Stdio::null());
+    fn bash(&self) -> Command {
+        let mut c = match &self.namespace {
+            Some(namespace) => namespace.command("bash"),
+            None => Command::new("bash"),
+        };
+        c.env("D", &self.dir);
 
         // The user's own login must not lead these commands to another cloud.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"OS_")) {
@@ -35,6 +47,26 @@ impl Shell {
         }
 
         c
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut c = self.bash();
+        c.args(["-ec", &format!("{}{line}", self.settings)]).stdin(Stdio::null());
+        c
+    }
+
+    /// Hands the shell to the user, until they leave it.
+    fn interact(&self) -> anyhow::Result<()> {
+        let rc_file = self.dir.with_extension("bashrc");
+        fs::write(&rc_file, format!("{}PS1='demo\\$ '\n", self.settings))?;
+        self.bash().arg("--rcfile").arg(&rc_file).arg("-i").status().context("cannot run bash")?;
+        Ok(fs::remove_file(rc_file)?)
+    }
+
+    /// Removes the cloud's folder. Outside its namespace, a user may not remove the files of QEMU's user.
+    fn remove_dir(&self) -> anyhow::Result<()> {
+        let removed = util::stdout(self.bash().args(["-c", r#"rm -r "$D""#]).stdin(Stdio::null()));
+        removed.map(drop).with_context(|| format!("cannot remove {}", self.dir.display()))
     }
 
     /// Shows a line that holds for all later commands.
@@ -152,27 +184,44 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         "usage: cargo xtask demo [--keep] [--binary LOLIGO] [--client-lib FOLDER]   (got {args:?})"
     );
 
+    let dir = util::root().join("target/demo");
+    ensure!(!dir.to_string_lossy().contains(char::is_whitespace), "the demo needs a path without spaces");
     let is_quick_build = binary.is_none() && Profile::Dev.unless_chosen()? == Profile::Dev;
-    let loligo = prepare(binary)?;
+
+    // Whatever a user lacks shows before the long build.
+    let is_root = rustix::process::geteuid().is_root();
+    let namespace = if is_root { None } else { Some(Namespace::start(&dir, prerequisites::check()?)?) };
+    let loligo = if is_root { prepare(binary)? } else { binary.map_or_else(build::loligo_once, Ok)? };
+
     let start = Instant::now();
     let settings = format!("loligo() {{ '{}' \"$@\"; }}\n", loligo.display());
-    let mut sh = Shell { dir: util::root().join("target/demo"), settings };
-    ensure!(!sh.dir.to_string_lossy().contains(char::is_whitespace), "the demo needs a path without spaces");
+    let mut sh = Shell { dir, settings, namespace };
     println!("$ D={}", sh.dir.display());
 
     if sh.dir.exists() {
-        sh.run("loligo down --dir $D")?;
-        fs::remove_dir_all(&sh.dir)?;
+        // A user's cloud has ended with its namespace.
+        if is_root {
+            sh.run("loligo down --dir $D")?;
+        }
+        sh.remove_dir()?;
     }
 
     let result = scenario(&mut sh, client_lib.as_deref());
-    if keep {
+    if keep && is_root {
         println!("\nthe cloud stays up: . {}/openrc", sh.dir.display());
         return result;
     }
 
+    if keep {
+        if let Err(e) = &result {
+            eprintln!("error: {e:#}");
+        }
+        println!("\nthe cloud stays up until you leave this shell. Try: openstack server list; guest uptime");
+        sh.interact()?;
+    }
+
     result.and(sh.run("loligo down --dir $D"))?;
-    fs::remove_dir_all(&sh.dir)?;
+    sh.remove_dir()?;
     println!("\ndemo done in {:.0} s", start.elapsed().as_secs_f64());
 
     if is_quick_build {
