@@ -20,7 +20,17 @@ pub fn tables(tag: &str, plan: &Plan) -> [Table; 3] {
 
 /// The text for `nft` that replaces all tables but those of connections, in one step.
 pub fn text(tag: &str, plan: &Plan) -> String {
-    let filters = filters(tag, plan);
+    replacement(tag, plan, &filters(tag, plan))
+}
+
+/// The same with [`rules::remove_rewrites`].
+pub fn text_without_rewrites(tag: &str, plan: &Plan) -> String {
+    let mut filters = filters(tag, plan);
+    rules::remove_rewrites(&mut filters);
+    replacement(tag, plan, &filters)
+}
+
+fn replacement(tag: &str, plan: &Plan, filters: &Table) -> String {
     let receiver = tunnels::receiver(tag, plan);
     format!("table bridge {tag}\ndelete table bridge {tag}\n{filters}{receiver}")
 }

@@ -30,6 +30,12 @@ const RARP: &str = "0x8035";
 /// Those of 802.1Q and 802.1ad.
 const TAGS: [&str; 2] = ["0x8100", "0x88a8"];
 
+/// Matches a guest's requests for its metadata.
+const METADATA: &str = "iifname @taps ip daddr 169.254.169.254";
+/// A port's filter lets DHCP pass without a source address, which is for broadcasts only.
+const UNICAST_DHCP: &str =
+    "iifname @taps udp sport 68 udp dport 67 ip saddr 0.0.0.0 ip daddr != 255.255.255.255";
+
 /// A chain's name: `from-` and the beginning of the port's id.
 fn chain(what: &str, id: &str) -> String {
     format!("{what}-{}", id.get(..11).unwrap_or(id))
@@ -135,11 +141,7 @@ fn hooks(table: &mut Table, plan: &Plan) {
 /// The host's services get what is for them, whatever MAC address the guest has sent it to. Where they would
 /// not answer, a guest's request goes on to the network, which may have a DHCP server or a router of its own.
 fn services(table: &mut Table, plan: &Plan) {
-    let mut matches = vec![
-        "iifname @taps ip daddr 169.254.169.254".to_owned(),
-        // A port's filter lets DHCP pass without a source address, which is for broadcasts only.
-        "iifname @taps udp sport 68 udp dport 67 ip saddr 0.0.0.0 ip daddr != 255.255.255.255".to_owned(),
-    ];
+    let mut matches = vec![METADATA.to_owned(), UNICAST_DHCP.to_owned()];
 
     let mut divert = |name: &str, what: &str, is_served: fn(&Subnet) -> bool| {
         let served = plan.networks.iter().filter(|n| n.subnets.iter().any(is_served));
@@ -154,6 +156,17 @@ fn services(table: &mut Table, plan: &Plan) {
     divert("with-router", "icmpv6 type nd-router-solicit", |s| s.announce.is_some());
     let lines = matches.into_iter().map(|what| format!("{what} ether daddr set {SERVICES_MAC}"));
     table.chain("services", [hook("prerouting", -300)].into_iter().chain(lines));
+}
+
+/// Adapts [`rules`] to a kernel that lets no rule rewrite a frame. The services then get only broadcasts and
+/// what is sent to their own MAC address. Requests that must reach nobody else are dropped.
+pub fn remove_rewrites(table: &mut Table) {
+    if let Some(lines) = table.chains.get_mut("services") {
+        // The first line is the hook.
+        lines.truncate(1);
+        lines.push(format!("{METADATA} ether daddr != {SERVICES_MAC} drop"));
+        lines.push(format!("{UNICAST_DHCP} drop"));
+    }
 }
 
 /// MAC addresses that a port may send as, each with its IP addresses.

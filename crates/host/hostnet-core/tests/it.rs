@@ -54,6 +54,19 @@ fn a_kernel_that_is_equal_to_its_plan_is_observed_to_be() {
 }
 
 #[test]
+fn filters_without_rewrites_drop_what_only_the_services_may_get() {
+    for (_, plan) in recorded() {
+        let text = filters::text_without_rewrites(TAG, &plan);
+        assert!(!text.contains("ether daddr set"), "{text}");
+
+        if !plan.ports.is_empty() {
+            assert!(text.contains("169.254.169.254 ether daddr != 02:6c:6f:00:00:fe drop"), "{text}");
+            assert!(text.contains("ip saddr 0.0.0.0 ip daddr != 255.255.255.255 drop"), "{text}");
+        }
+    }
+}
+
+#[test]
 fn the_texts_are_those_that_a_kernel_took() {
     let mut text = String::new();
     for (v, plan) in recorded() {

@@ -18,7 +18,7 @@ use rustix::io::Errno;
 use rustix::net::{self, RecvFlags};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use std::{fs, io, thread};
 
@@ -26,6 +26,29 @@ use std::{fs, io, thread};
 const PAUSE: Duration = Duration::from_millis(50);
 /// The pause before a load that has failed is tried again.
 const RETRY: Duration = Duration::from_millis(500);
+
+/// False where nftables may not rewrite frames. Newer kernels forbid that in a user namespace.
+static CAN_REWRITE: LazyLock<bool> = LazyLock::new(|| {
+    let probe = "table bridge probe {\nchain probe {\nether daddr set 02:00:00:00:00:01\n}\n}\n";
+    let is_forbidden = match run("nft", &["--check", "-f", "-"], probe, false) {
+        Err(Failure::Refused { message, .. }) => message.contains("Operation not permitted"),
+        _ => false,
+    };
+
+    if is_forbidden {
+        tracing::warn!(
+            "nftables may not rewrite frames here: guests need a direct route to 169.254.169.254, and their \
+             DHCP broadcasts reach the whole network"
+        );
+    }
+    !is_forbidden
+});
+
+/// The text of a plan's filters for this kernel. The two forms differ only in a chain with a hook, which no
+/// [`Delta`] touches.
+fn filter_text(tag: &str, plan: &Plan) -> String {
+    if *CAN_REWRITE { filters::text(tag, plan) } else { filters::text_without_rewrites(tag, plan) }
+}
 
 /// What a watched firewall keeps beside the plan's filters.
 #[derive(Clone, Debug, Default)]
@@ -52,7 +75,7 @@ impl Loaded {
         let Some(plan) = &self.plan else {
             return load_with_flows(tag, &(self.saved.clone() + &self.nat_bridge));
         };
-        load(tag, &(filters::text(tag, plan) + &self.nat_bridge))?;
+        load(tag, &(filter_text(tag, plan) + &self.nat_bridge))?;
         load_with_flows(tag, &flows::flows(tag, plan))
     }
 }
@@ -92,7 +115,7 @@ fn load_with_flows(tag: &str, text: &str) -> Result<(), Failure> {
 
 /// The reason why `nft` refuses a plan's filters, if it does.
 fn check(tag: &str, plan: &Plan) -> Result<Option<String>, Failure> {
-    match run("nft", &["--check", "-f", "-"], &filters::text(tag, plan), false) {
+    match run("nft", &["--check", "-f", "-"], &filter_text(tag, plan), false) {
         Ok(_) => Ok(None),
         Err(Failure::Refused { message, .. }) if !message.is_empty() => Ok(Some(faults::of_rules(&message))),
         // It did not run, or was killed: no port is to blame.
@@ -135,13 +158,13 @@ impl Firewall {
         }
 
         if !loaded.plan.as_ref().is_some_and(|old| change(tag, old, &open)) {
-            let mut text = filters::text(tag, &open);
+            let mut text = filter_text(tag, &open);
             if load(tag, &text).is_err() {
                 // The search takes many runs of `nft`. A reload must not wait for them.
                 drop(loaded);
                 self.quarantine.search(plan, |plan| check(tag, plan))?;
                 open = self.quarantine.apply(plan);
-                (text, loaded) = (filters::text(tag, &open), lock(&self.loaded));
+                (text, loaded) = (filter_text(tag, &open), lock(&self.loaded));
                 load(tag, &text)?;
             }
 
@@ -158,7 +181,7 @@ impl Firewall {
         if let Some(file) = &self.file {
             let tag = tag.clone();
             let nat_bridge = loaded.nat_bridge.clone();
-            file.replace(move || filters::text(&tag, &open) + &flows::flows(&tag, &open) + &nat_bridge);
+            file.replace(move || filter_text(&tag, &open) + &flows::flows(&tag, &open) + &nat_bridge);
         }
 
         Ok(self.quarantine.faults())
