@@ -20,10 +20,12 @@ from pathlib import Path
 import destroyers
 import rbd
 from destroyers import ACTIONS, LARGE_FILE, LIMIT, MIB, NEW, OLD, OWN, cloud, look, open_image, pools
-from iscsi.support import gateways
-from iscsi.support.initiator import Refused, Session
+from iscsi.support.scripts import start_gateway
 from o_http import IMAGES, same
 from stewards import LOLIGO, loligo, say, until
+
+from harness.iscsi import SECRET, add_login, make_pools
+from harness.iscsi_initiator import Refused, Session
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/design/holders.md"
 AT_ONCE = 8
@@ -92,14 +94,14 @@ def lock(victim):
 def export(spec):
     iqn = f"iqn.2025-01.test:{uuid.uuid4().hex}"
     loligo("iscsi", "export", "add", iqn, spec)
-    gateways.loligo(f"iscsi login add {iqn} host --secret-file -", stdin=gateways.SECRET)
+    add_login(iqn, "host")
     return iqn
 
 
 def read_target(iqn):
     """The first block, or None if the gateway says that the target is removed."""
     try:
-        session = Session(gateway.port).login(iqn, "host", gateways.SECRET)
+        session = Session(gateway.port).login(iqn, "host", SECRET)
     except Refused as refused:
         same(refused.status, TARGET_REMOVED)
         return None
@@ -271,9 +273,9 @@ holders, actions = listed()
 same(sorted(HOLDERS), sorted(holders))
 same(sorted(ACTIONS), sorted(actions))
 
-gateways.make_pools()
+make_pools()
 loligo("ceph", "auth", "caps", "client.iscsi", "mon", "profile rbd", "osd", "profile rbd")
-gateway = gateways.Gateway()
+gateway = start_gateway()
 destroyers.set_up()
 
 cases = {case.__name__: case for case in (upload_loses_its_snapshot, export_of_an_earlier_release, exported_image_in_the_trash)}

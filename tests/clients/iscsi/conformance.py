@@ -12,7 +12,11 @@ import re
 import socket
 import subprocess
 
-from support.gateways import FOLDER, SECRET, Gateway, export, loligo, make_pools, run, say, wait_until
+from support.scripts import FOLDER, say, start_gateway
+
+from harness.iscsi import SECRET, add_login, export, make_pools
+from harness.process import run
+from harness.wait import wait_until
 
 SUITE_SECONDS = "300"
 # We unmap by UNMAP and WRITE SAME (16), and say so. The second of these tests wants a pattern of ones to read
@@ -23,9 +27,9 @@ NOT_ANNOUNCED = {"WriteSame10.Unmap", "WriteSame10.UnmapUntilEnd"}
 def ours():
     """The URLs of two paths to a disk, and of a read-only one."""
     make_pools()
-    first, second = Gateway(), Gateway()
+    first, second = start_gateway(), start_gateway()
     iqn = export("disk", "writer")
-    loligo(f"iscsi login add {iqn} reader --read-only --secret-file -", stdin=SECRET)
+    add_login(iqn, "reader", "--read-only")
     logins = [("writer", first), ("writer", second), ("reader", first)]
     return [f"iscsi://{user}%{SECRET}@{gateway.portal}/{iqn}/0" for user, gateway in logins]
 

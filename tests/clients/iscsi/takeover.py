@@ -1,15 +1,21 @@
 """See takeover.sh."""
 
 import json
+import os
 import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from support.gateways import LOLIGO, PATIENCE, SECRET, Gateway, export, loligo, make_pools, owner, refusal, run, say, wait_until
-from support.initiator import CHECK_CONDITION, CONFLICT, GOOD, Libiscsi, Session, read_cdb, write_cdb
+from support.scripts import say, start_gateway
 
+from harness.cluster import loligo
+from harness.iscsi import SECRET, add_login, export, make_pools, owner
+from harness.iscsi_initiator import CHECK_CONDITION, CONFLICT, GOOD, Libiscsi, Session, read_cdb, refusal, write_cdb
+from harness.wait import wait_until
+
+PATIENCE = int(os.environ.get("PATIENCE", "1"))
 ROUNDS = 250
 REGISTER, RESERVE, WRITE_EXCLUSIVE = 0, 1, 1
 
@@ -44,7 +50,7 @@ def gets_no_answer(session):
 
 
 make_pools()
-a, b = Gateway(), Gateway()
+a, b = start_gateway(), start_gateway()
 
 say("two initiators count up one block through different portals")
 counter = export("counter", "user")
@@ -128,7 +134,7 @@ a.process.send_signal(signal.SIGSTOP)
 last.submit(write_cdb(1), block("revoked"))
 loligo(f"iscsi login rm {disk} user")
 assert fences() == 3
-loligo(f"iscsi login add {disk} user --secret-file -", stdin=SECRET)
+add_login(disk, "user")
 check = login(b, disk)
 assert check.read(1) == block("repeated")
 a.process.send_signal(signal.SIGCONT)
@@ -160,7 +166,7 @@ for name, fence in [
     assert writer.write(0, block("first")) == GOOD
     a.process.send_signal(signal.SIGSTOP)
     (lock,) = json.loads(loligo(f"rbd lock ls disks/{name} --format json"))
-    run(LOLIGO, "rbd", "lock", "rm", f"disks/{name}", lock["id"], lock["locker"])
+    loligo("rbd lock rm", f"disks/{name}", lock["id"], lock["locker"])
     (address,) = (address for address, days in blocklist().items() if days < 1)
 
     fence(iqn)

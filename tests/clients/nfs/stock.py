@@ -4,7 +4,9 @@ import json
 import re
 import sys
 
-from support.nfs_commands import make_files, objects, send
+import rados
+
+from harness.nfs import NfsCluster, make_files
 
 FSAL = {"name": "CEPH", "fs_name": "cephfs"}
 CLIENTS = [{"addresses": ["192.0.2.1", "198.51.100.0/24"], "access_type": "ro", "squash": "all"}]
@@ -16,7 +18,7 @@ BLOCK = """EXPORT {
 
 
 def ask(words, data="", **arguments):
-    code, output, status = send(f"export {words}", data, **arguments)
+    code, output, status = shares.send(f"export {words}", data, **arguments)
 
     # Stock lists in the order of its last changes, and has a typing slip in one of its words.
     if words == "ls" and code == 0:
@@ -33,7 +35,7 @@ def apply(**fields):
 
 
 def show_objects():
-    pool = objects()
+    pool = shares.objects()
     for name in sorted(entry.key for entry in pool.list_objects() if not entry.key.startswith("loligo-")):
         print(name, re.sub(r'"AQ\S+"', "KEY", pool.read(name).decode()))
 
@@ -83,7 +85,7 @@ def transcript():
     ask("delete", pseudo_path="/c")
     create("/reused")
     ask("info", pseudo_path="/reused")
-    for pseudo in sorted(set(json.loads(send("export ls")[1])) - {"/left"}):
+    for pseudo in sorted(set(json.loads(shares.send("export ls")[1])) - {"/left"}):
         ask("rm", pseudo_path=pseudo)
     show_objects()
 
@@ -91,4 +93,6 @@ def transcript():
 if sys.argv[1] == "prepare":
     make_files({"/one/file": "one", "/two/file": "two"})
 else:
-    transcript()
+    with rados.Rados(conffile="") as admin:
+        shares = NfsCluster(admin)
+        transcript()

@@ -112,8 +112,8 @@ fn all_options() -> impl Iterator<Item = Opt> {
 #[test]
 fn each_option_has_an_effect_at_each_level_that_accepts_it() {
     for option in all_options() {
-        // Commands and the daemon read the global ones. `tests/clients/rbd/options.sh` has those for new
-        // images.
+        // Commands and the daemon read the global ones. `tests/integration/rbd/test_options.py` has those
+        // for new images.
         if ["ignored", "global"].contains(&row_of(option.name)) || option.name.starts_with("rbd_default_") {
             continue;
         }
