@@ -5,6 +5,7 @@ mod bindings;
 mod cycles;
 mod lint;
 mod manual;
+mod subjects;
 mod tidy;
 
 use crate::build::SAME_FEATURES;

@@ -1,12 +1,12 @@
 //! House rules: rings point inward, inner rings stay pure, files have headers and stay readable,
-//! licences are allowed ones.
+//! licences are allowed ones, and no stray file lies at the root.
 //!
 //! The rules are those of `docs/design/architecture.md`; a rule changes there and here together.
 
-use super::cycles;
-use crate::page;
+use super::{cycles, subjects};
 use crate::util::root;
 use crate::workspace::{self, Package, sources};
+use crate::{git, page};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ const RINGS: &[(u8, &[&str])] = &[
     (2, &["fs-client", "fs-volumes"]),
     (2, &["iscsi-core", "nfs-core", "s3-store", "s3-core"]),
     (2, &["schedule", "backup-api", "backup-core", "steward-core", "import-core", "takeover-core"]),
-    (3, &["observer", "web-ops", "backup", "cloud-client", "cmdline"]),
+    (3, &["observer", "web-ops", "backup", "cloud-client", "cmdline", "fs-mount"]),
     (4, &["dashboard", "s3", "s3-sim", "rbd-sim", "steward", "rbd-mirror", "import", "takeover"]),
     (
         3,
@@ -141,6 +141,28 @@ const BANNED: &[(&str, &str)] = &[
 const MON_CORE_USERS: &[&str] = &["lib.rs", "core.rs", "machine.rs", "testing.rs", "dispatch/"];
 const MON_CORE_FOLDER: &str = "crates/mon/mon-core/src/";
 
+/// The files and folders at the root of the repository.
+const ROOT_ENTRIES: &[&str] = &[
+    ".cargo",
+    ".ci",
+    ".gitignore",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "Cargo.lock",
+    "Cargo.toml",
+    "LICENSE",
+    "README.md",
+    "SECURITY.md",
+    "clippy.toml",
+    "crates",
+    "docs",
+    "fuzz",
+    "ruff.toml",
+    "rustfmt.toml",
+    "tests",
+    "xtask",
+];
+
 const LINES_MAX: usize = 1000;
 
 /// Width of a comment, as `rustfmt.toml` has it for code.
@@ -197,6 +219,17 @@ fn check_manifests(packages: &[Package], problems: &mut Vec<String>) {
     for name in RINGS.iter().flat_map(|(_, names)| *names) {
         if !packages.iter().any(|p| p.name == *name) {
             problems.push(format!("{name} has a ring (xtask/src/check/tidy.rs), but is no crate"));
+        }
+    }
+}
+
+/// Strays at the root, such as a tool's log. `files` has the paths of all files of the repository.
+fn check_root(files: &[String], problems: &mut Vec<String>) {
+    let entries: BTreeSet<&str> = files.iter().filter_map(|path| path.split('/').next()).collect();
+
+    for entry in entries {
+        if !ROOT_ENTRIES.contains(&entry) {
+            problems.push(format!("{entry}: unknown at the root; remove it, or list it in {}", file!()));
         }
     }
 }
@@ -380,6 +413,8 @@ pub fn problems() -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
     let packages = workspace::packages()?;
     check_manifests(&packages, &mut problems);
+    subjects::check(&packages, &mut problems);
+    check_root(&git::files(&[])?, &mut problems);
     check_sources(&root, &packages, &mut problems);
 
     if !root.join(MON_CORE_FOLDER).is_dir() {
@@ -450,6 +485,17 @@ mod tests {
         assert_eq!(names_mon_core("crates/mon/mon-core/src/osd/commands/pool.rs", code), Some(3));
         assert_eq!(names_mon_core("crates/mon/mon-core/src/dispatch/term.rs", code), None);
         assert_eq!(names_mon_core("crates/mon/mon-core/src/osd/mod.rs", "//! Not [`MonCore`].\n"), None);
+    }
+
+    #[test]
+    fn a_stray_file_or_folder_at_the_root_is_seen() {
+        let files = ["README.md", "docs/tempest.log", "out/a", "out/b", "tempest.log"].map(str::to_owned);
+
+        let mut problems = Vec::new();
+        check_root(&files, &mut problems);
+
+        let named: Vec<&str> = problems.iter().filter_map(|problem| problem.split(':').next()).collect();
+        assert_eq!(named, ["out", "tempest.log"]);
     }
 
     #[test]

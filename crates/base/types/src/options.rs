@@ -110,6 +110,13 @@ pub fn normalize(name: &str) -> String {
     name.trim().replace([' ', '-'], "_")
 }
 
+/// True for an option that by its name holds a secret (`mgr/influx/password`, `rgw_keystone_admin_token`).
+/// Stock shows these to whoever may read; here only those see them who may set them.
+pub fn is_secret(option: &str) -> bool {
+    let last = option.rsplit('/').next().unwrap_or(option);
+    ["password", "passwd", "secret", "token", "_key"].iter().any(|w| last.contains(w)) || last == "key"
+}
+
 /// Checks a value and gives the form that stock stores, or stock's error text.
 pub fn check(opt: &Opt, value: &str) -> Result<String, String> {
     let stored = parse_value(opt, value)?;

@@ -11,7 +11,7 @@ use cloud_api::identity::{
 };
 use cloud_api::object::Object;
 use cloud_client::{Api, Auth, Error, Named, Openrc, connect};
-use cloud_state::identity::path_fits;
+use http_core::path_fits;
 use s3_core::{
     AccessRules, CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SWIFT_ROOT, SignedText,
     Transport,

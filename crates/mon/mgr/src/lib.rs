@@ -8,11 +8,9 @@
 //! Not here: which jobs there are to do, and when (`mgr_core::rbd`).
 
 mod jobs;
-mod mounts;
 mod nfs;
 mod volumes;
 mod worker;
 
-pub use mounts::with_file_system;
 pub use volumes::VolumeWorker;
 pub use worker::{Report, Worker};

@@ -1,7 +1,7 @@
 //! [`NfsCommands`]: `ceph nfs`, on the thread of the worker for volumes.
 
-use crate::mounts::with_file_system;
 use command::{Answer, CommandRequest};
+use fs_mount::with_file_system;
 use nfs_core::commands::{self, FileSystems};
 use rados::{Conf, Errno, Local};
 use std::time::Duration;

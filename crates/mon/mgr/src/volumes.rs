@@ -1,10 +1,10 @@
 //! [`VolumeWorker`]: the thread that carries out commands about volumes, and runs their clones and purges.
 
-use crate::mounts::FsMount;
 use crate::nfs::NfsCommands;
 use crate::worker;
 use command::{Answer, CommandRequest, fail};
 use fs_client::Session;
+use fs_mount::FsMount;
 use fs_volumes::{CloneEvent, Settings, Volume, pools};
 use messages::MFsMap;
 use mgr_core::volumes::{Report, VolumeRequest};

@@ -121,7 +121,7 @@ async fn of_cluster(cluster: &ClusterArgs, redactor: &mut Redactor, files: &mut 
 
         let mut output = cluster.json(command).await.unwrap_or_else(|e| format!("{e:#}").into());
         for option in output.as_array_mut().into_iter().flatten().filter(|_| name == "config dump") {
-            if option["name"].as_str().is_some_and(mgr_core::secrets::is_secret) {
+            if option["name"].as_str().is_some_and(types::options::is_secret) {
                 redactor.known.extend(
                     std::mem::replace(&mut option["value"], BLANK.into()).as_str().map(str::to_owned),
                 );

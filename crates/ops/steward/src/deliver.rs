@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use lettre::message::header::ContentType;
 use std::time::Duration;
+use steward_core::advice;
 use steward_core::alerts::Message;
 use steward_core::notice::Notice;
 use steward_core::webhook::Request;
@@ -24,7 +25,7 @@ fn name_server(url: &Url, error: &anyhow::Error) -> anyhow::Error {
 }
 
 fn mail(target: &Target, url: &Url, origin: &Origin, message: &Message) -> anyhow::Result<Vec<String>> {
-    let notice = Notice::new(message, origin, observer::advice);
+    let notice = Notice::new(message, origin, advice::for_check);
     let from = target.from.as_ref().or(target.mail.first()).context("it has no recipient")?;
     let mut mail = lettre::Message::builder().from(from.parse()?).subject(notice.subject.clone());
     for to in &target.mail {
@@ -66,7 +67,7 @@ pub async fn call(target: Target, request: Request) -> anyhow::Result<Vec<String
 /// others.
 pub async fn send(target: Target, origin: Origin, message: Message) -> anyhow::Result<Vec<String>> {
     if let Some(format) = target.webhook_format() {
-        return call(target, Request::new(format, &message, &origin, observer::advice)).await;
+        return call(target, Request::new(format, &message, &origin, advice::for_check)).await;
     }
 
     let url = target.url().map_err(anyhow::Error::msg)?;

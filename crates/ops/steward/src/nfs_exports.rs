@@ -22,7 +22,7 @@ fn failed((_, why): Failure) -> anyhow::Error {
 
 /// The inode of the folder at each export's path, if there is one. All exports are of the file system `name`.
 async fn folders(conf: &Conf, name: &str, exports: &[KeyedExport]) -> anyhow::Result<Vec<Option<u64>>> {
-    let found = mgr::with_file_system(conf, name, async |fs| {
+    let found = fs_mount::with_file_system(conf, name, async |fs| {
         let folder = async |keyed: &KeyedExport| match fs.resolve(&keyed.export.path).await {
             Ok(node) => Ok(node.is_dir().then_some(node.stat.ino.0)),
             Err(Errno::ENOENT | Errno::ENOTDIR) => Ok(None),

@@ -4,6 +4,7 @@ use crate::deliver;
 use runtime::{System, spawn_local};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use steward_core::advice;
 use steward_core::alerts::{Ledger, Message, Problem};
 use steward_core::webhook::alertmanager::{self, Alert};
 use steward_core::webhook::{Format, Request};
@@ -66,7 +67,7 @@ impl Channel {
 
         let target = self.target.clone();
         if is_alertmanager {
-            let alert = |problem: &Problem| Alert::new(problem, origin, observer::advice);
+            let alert = |problem: &Problem| Alert::new(problem, origin, advice::for_check);
             let firing: Vec<Alert> = open.iter().map(alert).collect();
             let resolved = message.iter().flat_map(|message| &message.resolved).map(alert);
             let former: Vec<Alert> = resolved.chain(self.firing.clone()).collect();

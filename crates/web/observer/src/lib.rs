@@ -4,7 +4,6 @@
 //! cache, and none waits for a cluster longer than a second. [`Impact`] leads from an OSD to servers, by the
 //! [`Footprint`]s of their images. Not here, on purpose: HTML, and who may look.
 
-mod advice;
 pub mod cache;
 mod ceph;
 pub mod footprint;
@@ -14,7 +13,6 @@ mod observer;
 mod pgs;
 pub mod reports;
 
-pub use advice::advice;
 pub use ceph::{Ceph, Error, Pending, command};
 pub use footprint::{Footprint, Layer};
 pub use history::{HISTORY_SPAN, SAMPLE_INTERVAL, Sample};

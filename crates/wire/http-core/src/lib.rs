@@ -5,6 +5,7 @@
 //!
 //! - [`Request`], [`Answer`]: values, which can also travel to another member of a Raft group.
 //! - [`find`]: the route of a path, by patterns like `/v3/users/{user_id}`.
+//! - [`path_fits`]: whether an access rule of an application credential names a path.
 //! - [`Fault`], [`Form`]: an error, and the body that each service puts it into.
 //! - [`Fields`]: checked reads of a JSON body.
 //! - [`Microversions`]: which version a client asks for, and what the answer says of it.
@@ -29,4 +30,4 @@ pub use microversion::{Microversion, Microversions};
 pub use paging::{Cut, Paging};
 pub use range::requested_range;
 pub use request::{CLIENT_HEADER, KEPT_HEADERS, Method, Request};
-pub use route::{Found, Params, Route, find};
+pub use route::{Found, Params, Route, find, path_fits};

@@ -73,6 +73,26 @@ pub fn find<'a, T>(routes: &'a [Route<T>], method: Method, path: &str) -> Found<
     if other_methods.is_empty() { Found::Nothing } else { Found::OtherMethod(other_methods) }
 }
 
+/// Whether a path fits to an access rule's: `*` and `{name}` are one part of it, `**` is any number of them.
+pub fn path_fits(pattern: &str, path: &str) -> bool {
+    fn fits(pattern: &[&str], path: &[&str]) -> bool {
+        match (pattern.split_first(), path.split_first()) {
+            (None, None) => true,
+            // (One `**` is enough: what follows it is at the end of the path.)
+            (Some((&"**", rest)), _) => {
+                path.len() >= rest.len() && fits(rest, &path[path.len() - rest.len()..])
+            }
+            (Some((p, pattern)), Some((s, path))) => {
+                let is_any = *p == "*" || p.starts_with('{') && p.ends_with('}');
+                (p == s || is_any && !s.is_empty()) && fits(pattern, path)
+            }
+            _ => false,
+        }
+    }
+
+    fits(&Vec::from_iter(parts(pattern)), &Vec::from_iter(parts(path)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -110,5 +130,22 @@ mod tests {
         assert_eq!((p.get("user_id"), p.get("group_id"), p.get("x")), ("a/b", "ü", ""));
         let Found::OtherMethod(others) = find(ROUTES, Method::Delete, "/v3/users") else { panic!() };
         assert_eq!(others, [Method::Get, Method::Post]);
+    }
+
+    #[test]
+    fn an_access_rule_names_paths_as_stocks_do() {
+        for (pattern, path, fits) in [
+            ("/v2.1/servers/*/ips", "/v2.1/servers/1/ips", true),
+            ("/v2.1/servers/{id}/ips", "/v2.1/servers/1/ips/", true),
+            ("/v2.1/servers/*/ips", "/v2.1/servers/1/2/ips", false),
+            ("/v2.1/servers/*", "/v2.1/servers", false),
+            ("/v3/**", "/v3/a/b/c", true),
+            ("/v3/**", "/v2/a", false),
+            ("**", "/", true),
+            ("/v3/**/x", "/v3/a/b/x", true),
+            ("/v3/**/x", "/v3/a/b/y", false),
+        ] {
+            assert_eq!(path_fits(pattern, path), fits, "{pattern} {path}");
+        }
     }
 }

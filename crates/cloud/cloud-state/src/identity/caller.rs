@@ -4,7 +4,7 @@
 use super::rows::{Actor, Assignment, AssignmentTarget, Project, Tables, User};
 use super::token::{Scope, Token, micros};
 use crate::state::State;
-use http_core::Method;
+use http_core::{Method, path_fits};
 use std::collections::BTreeSet;
 use types::Utime;
 
@@ -48,27 +48,6 @@ impl Caller {
         let allows = |named: &str| named == method.name() || method == Method::Head && named == "GET";
         rules.into_iter().any(|r| r.service == service && allows(&r.method) && path_fits(&r.path, path))
     }
-}
-
-/// Whether a path fits to an access rule's: `*` and `{name}` are one part of it, `**` is any number of them.
-pub fn path_fits(pattern: &str, path: &str) -> bool {
-    fn fits(pattern: &[&str], path: &[&str]) -> bool {
-        match (pattern.split_first(), path.split_first()) {
-            (None, None) => true,
-            // (One `**` is enough: what follows it is at the end of the path.)
-            (Some((&"**", rest)), _) => {
-                path.len() >= rest.len() && fits(rest, &path[path.len() - rest.len()..])
-            }
-            (Some((p, pattern)), Some((s, path))) => {
-                let is_any = *p == "*" || p.starts_with('{') && p.ends_with('}');
-                (p == s || is_any && !s.is_empty()) && fits(pattern, path)
-            }
-            _ => false,
-        }
-    }
-
-    let parts = |p| str::trim_matches(p, '/').split('/').collect::<Vec<_>>();
-    fits(&parts(pattern), &parts(path))
 }
 
 impl Tables {
@@ -247,27 +226,5 @@ impl Tables {
 
         let role_names = roles.iter().filter_map(|r| Some(self.roles.get(r)?.name.clone())).collect();
         Some(Caller { token: token.clone(), roles, role_names, scope_domain: domain })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_access_rule_names_paths_as_stocks_do() {
-        for (pattern, path, fits) in [
-            ("/v2.1/servers/*/ips", "/v2.1/servers/1/ips", true),
-            ("/v2.1/servers/{id}/ips", "/v2.1/servers/1/ips/", true),
-            ("/v2.1/servers/*/ips", "/v2.1/servers/1/2/ips", false),
-            ("/v2.1/servers/*", "/v2.1/servers", false),
-            ("/v3/**", "/v3/a/b/c", true),
-            ("/v3/**", "/v2/a", false),
-            ("**", "/", true),
-            ("/v3/**/x", "/v3/a/b/x", true),
-            ("/v3/**/x", "/v3/a/b/y", false),
-        ] {
-            assert_eq!(path_fits(pattern, path), fits, "{pattern} {path}");
-        }
     }
 }

@@ -123,7 +123,7 @@ impl Series {
 
     async fn of_folder(&self, cluster: &Cluster, fs: &str, path: &str) -> anyhow::Result<Rotation> {
         let mut limit = folder_limit(cluster).await.unwrap_or(usize::MAX);
-        let work = mgr::with_file_system(&cluster.conf, fs, async |client| {
+        let work = fs_mount::with_file_system(&cluster.conf, fs, async |client| {
             let folder = client.resolve(path).await?;
             let mut rotation = Rotation::default();
             // Another schedule of the folder may have the same instant, and removes the same ones.

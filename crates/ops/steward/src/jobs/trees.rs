@@ -259,7 +259,7 @@ impl Saver<'_> {
             None => None,
         };
         let prefix = snapshot_prefix(self.repository, &self.run.name);
-        let save = mgr::with_file_system(&self.cluster.conf, name, async |fs| {
+        let save = fs_mount::with_file_system(&self.cluster.conf, name, async |fs| {
             Ok(self.repository.save_folder(&fs, path, settings, &prefix, earlier).await)
         });
         let (files, bytes_read, left_out) = save.await.context("cannot mount it")??;

@@ -36,7 +36,7 @@ impl Restorer<'_> {
         path: &str,
         prepare: impl Future<Output = anyhow::Result<()>>,
     ) -> anyhow::Result<bool> {
-        let mounted = mgr::with_file_system(&self.cluster.conf, name, async |fs| {
+        let mounted = fs_mount::with_file_system(&self.cluster.conf, name, async |fs| {
             let restore = async {
                 let Some(destination) = Destination::find(&fs, path, saved).await? else { return Ok(false) };
                 self.repository.check_saved_folder(saved).await?;

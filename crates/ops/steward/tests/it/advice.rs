@@ -1,7 +1,7 @@
 //! The commands in alerts, from the real templates and the lines that the daemons write.
 
 use steward_core::Origin;
-use steward_core::advice::Advice;
+use steward_core::advice::{self, Advice};
 use steward_core::alerts::Problem;
 
 fn advice(up_folder: Option<&str>, line: &str) -> Advice {
@@ -9,7 +9,7 @@ fn advice(up_folder: Option<&str>, line: &str) -> Advice {
     let subject = text.split(' ').next().unwrap();
     let problem = Problem { code: code.into(), subject: subject.into(), is_error: false, text: text.into() };
     let origin = Origin { up_folder: up_folder.map(str::to_owned), ..Origin::default() };
-    Advice::new(&problem, &origin, observer::advice)
+    Advice::new(&problem, &origin, advice::for_check)
 }
 
 fn commands(up_folder: Option<&str>, line: &str) -> String {

@@ -3,6 +3,7 @@
 use crate::storage::{self, Check};
 use http_core::Fault;
 use std::net::SocketAddr;
+use steward_core::advice;
 use web::cloud::{Session, submit};
 use web::format::{escape, humanize};
 use web::{Action, Block, Cell, Column, Form, Page, Response, Row, Table, Tone, Visit};
@@ -37,7 +38,7 @@ impl Members {
         (!down.is_empty()).then(|| Check {
             badge: Cell::badge("CLOUD_MEMBER_DOWN", Tone::Warn),
             summary: format!("{} of the cloud's {} members {verb} down: {names}", down.len(), self.all.len()),
-            advice: observer::advice("CLOUD_MEMBER_DOWN"),
+            advice: advice::for_check("CLOUD_MEMBER_DOWN"),
             details: down.iter().filter_map(location).collect(),
         })
     }

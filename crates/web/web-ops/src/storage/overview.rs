@@ -7,6 +7,7 @@ use observer::reports::{BackupStore, Health, Status};
 use observer::{Condition, Error, HISTORY_SPAN};
 use runtime::System;
 use std::rc::Rc;
+use steward_core::advice;
 use web::{Action, Block, Cell, Column, Html, Meter, Page, Row, Section, Table, Tone, Visit, format};
 
 /// Lines of a check's details, and of work under way.
@@ -45,7 +46,7 @@ fn cluster_checks(health: &Health) -> Vec<Check> {
             "HEALTH_ERR" => Cell::badge(code, Tone::Bad),
             _ => Cell::badge(code, Tone::Warn),
         };
-        Check { badge, summary: check.summary.message.clone(), advice: observer::advice(code), details }
+        Check { badge, summary: check.summary.message.clone(), advice: advice::for_check(code), details }
     });
     checks.collect()
 }

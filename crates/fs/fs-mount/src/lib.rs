@@ -1,4 +1,7 @@
 //! [`FsMount`]: the connection and the waiting tasks round one [`Session`] with an MDS.
+//!
+//! Ring 3, the shell of `fs-client`. [`with_file_system`] mounts a file system for one piece of work. The
+//! manager's worker for volumes keeps several mounts, and drives them itself.
 
 use fs_client::{Call, Client, Effect, Mount, Reply, Session};
 use messages::MFsMap;
@@ -24,7 +27,7 @@ pub struct FsMount {
 }
 
 impl FsMount {
-    pub(crate) fn new(rados: Local, session: Session) -> FsMount {
+    pub fn new(rados: Local, session: Session) -> FsMount {
         FsMount {
             rados,
             state: Rc::new(RefCell::new(State { session, connection: None, waiters: BTreeMap::new() })),
@@ -32,12 +35,12 @@ impl FsMount {
     }
 
     /// True if the connection with this id is its own.
-    pub(crate) fn owns(&self, connection: u64) -> bool {
+    pub fn owns(&self, connection: u64) -> bool {
         self.state.borrow().connection.as_ref().is_some_and(|own| own.id() == connection)
     }
 
     /// Lets the session act, and does what it wants done.
-    pub(crate) fn drive<T>(&self, step: impl FnOnce(&mut Session) -> T) -> T {
+    pub fn drive<T>(&self, step: impl FnOnce(&mut Session) -> T) -> T {
         let state = &mut *self.state.borrow_mut();
         let result = step(&mut state.session);
         for effect in state.session.take_effects() {

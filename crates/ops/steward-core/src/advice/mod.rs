@@ -4,6 +4,10 @@
 //! PG`. Those are filled in from the problem's text. A command that keeps one, such as the name of a new
 //! disk, stays a part of its sentence.
 
+mod templates;
+
+pub use templates::for_check;
+
 use crate::Origin;
 use crate::alerts::{Problem, TEST};
 use crate::text::quote;

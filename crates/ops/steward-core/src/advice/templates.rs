@@ -1,10 +1,10 @@
 //! What to do about each health check. Text between backticks is a command, and its capitals stand for names.
-//! Alerts fill those in (`steward_core::advice`).
+//! Alerts fill those in ([`super::Advice`]).
 
 const SEE_DETAIL: &str = "This check has no advice here. Its details, and the log, say what it is about.";
 
 /// The advice for a check's code.
-pub fn advice(code: &str) -> &'static str {
+pub fn for_check(code: &str) -> &'static str {
     match code {
         "MON_DOWN" => {
             "Start the monitor, and check that its ports can be reached. Without a majority of monitors the \
