@@ -29,7 +29,7 @@ mod wire;
 
 pub use cloud_state::{Ceph, HostFailure, Options, Password, State, Timestamp, Work, WorkResult, storage};
 pub use machine::{Cloud, CloudEffect, CloudEvent};
-pub use wire::{Edge, ForwardedRequest, ForwardedResponse};
+pub use wire::{ClientResponse, Edge, ForwardedRequest, ForwardedResponse};
 pub use {
     cloud_compute as compute, cloud_identity as identity, cloud_image as image, cloud_import as import,
     cloud_network as network, cloud_placement as placement, cloud_volume as volume,

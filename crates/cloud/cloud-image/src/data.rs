@@ -11,69 +11,11 @@ use crate::limits::{self, Resource};
 use crate::visibility::{find, find_own, is_admin};
 use cloud_api::{Minor, NoContent};
 use cloud_route::{Input, Refusal};
-use cloud_state::image::{Content, Image, ImagesBy, PREFIX, Status, Writer};
+use cloud_state::image::{Content, Flow, Image, ImagesBy, PREFIX, Status, Writer};
 use cloud_state::service::{self, Signature};
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::{Answer, Fault, Fields, Method, Request, requested_range};
 use levels::CloudLevel;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
-use std::ops::Range;
-
-/// The header by which a flow travels with its answer. It never leaves the program.
-const HEADER: &str = "loligo-flow";
-
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub enum Flow {
-    /// Store the request's body as the file of this image. The answer is for the client when that is done,
-    /// and [`Flow::ended`] was taken.
-    Store {
-        image: String,
-        /// The format that the file must have.
-        format: String,
-        /// A file that has not is stored all the same.
-        stores_mismatch: bool,
-        /// The right to say how it ended.
-        ticket: String,
-        /// The caller's project. It may transfer only a few files at a time.
-        project: String,
-    },
-    /// Send the file of this image behind the answer.
-    Send {
-        image: String,
-        /// The bytes of the file that the client wants.
-        range: Range<u64>,
-        /// The caller's project. It may transfer only a few files at a time.
-        project: String,
-    },
-}
-
-impl Flow {
-    fn header_value(&self) -> String {
-        serde_json::to_string(self).unwrap_or_default()
-    }
-
-    pub fn with(&self, answer: Answer) -> Answer {
-        answer.with(HEADER, self.header_value())
-    }
-
-    /// Takes the flow out of an answer that has one.
-    pub fn take(answer: &mut Answer) -> Option<Flow> {
-        let at = answer.headers.iter().position(|(name, _)| name == HEADER)?;
-        serde_json::from_str(&answer.headers.remove(at).1).ok()
-    }
-
-    /// The request that tells how an upload ended: with a file, or why without one.
-    pub fn ended(ticket: &str, end: &Result<Content, String>) -> Request {
-        let mut request = Request::new(Method::Put, &format!("{PREFIX}/v2/uploads"));
-        let body = match end {
-            Ok(content) => json!({"ticket": ticket, "content": content}),
-            Err(why) => json!({"ticket": ticket, "failed": why}),
-        };
-        request.body = body.to_string().into();
-        request
-    }
-}
 
 /// True when the body of a request is a file: it must not be read before the request was answered.
 pub fn takes_bytes(request: &Request) -> bool {
@@ -119,20 +61,23 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Result<NoContent, 
 
     admit(state, &image, status)?;
     let ticket = ctx.new_id() + &ctx.new_id();
-    let flow = Flow::Store {
+    ctx.flow.set(Some(Flow::Store {
         image: image.id.clone(),
         format: image.file_format().to_owned(),
         stores_mismatch: !ctx.local.options.images.require_image_format_match
             && state.level() >= CloudLevel::V2,
         ticket: ticket.clone(),
         project: ctx.caller().project().unwrap_or_default().to_owned(),
-    };
+    }));
 
     image.writer = Some(Writer::Client { ticket });
-    (image.status, image.content, image.why) = (status, None, None);
-    (image.since, image.updated) = (ctx.now.into(), ctx.now.into());
+    image.status = status;
+    image.content = None;
+    image.why = None;
+    image.since = ctx.now.into();
+    image.updated = ctx.now.into();
     state.image.images.put(image);
-    Ok(NoContent::EMPTY.with(HEADER, flow.header_value()))
+    Ok(NoContent::EMPTY)
 }
 
 /// A body that is a file. It only describes the route, since the bytes never reach a handler.
@@ -225,7 +170,8 @@ pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
     }
 
     let project = ctx.caller().project().unwrap_or_default().to_owned();
-    Ok(Flow::Send { image: image.id.clone(), range: range.unwrap_or(0..size), project }.with(answer))
+    ctx.flow.set(Some(Flow::Send { image: image.id.clone(), range: range.unwrap_or(0..size), project }));
+    Ok(answer)
 }
 
 /// `GET /v2/info/stores`.

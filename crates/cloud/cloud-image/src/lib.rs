@@ -35,8 +35,8 @@ mod work;
 
 pub use cloud_state::image::Content;
 pub use cloud_state::image::ImageJob;
-pub use cloud_state::image::{Host, ImageOptions, Url, Visibility, Writer};
-pub use data::{Flow, takes_bytes};
+pub use cloud_state::image::{Flow, Host, ImageOptions, Url, Visibility, Writer};
+pub use data::takes_bytes;
 pub use disk::{Copied, begin_copy, disk, is_copied, packing};
 
 use cloud_state::Service;

@@ -125,6 +125,7 @@ impl Call {
             version: service.microversions.map(|versions| versions.min),
             caller: ctx.caller.clone(),
             draws: Cell::new(0),
+            flow: Cell::new(None),
             ..*ctx
         };
 

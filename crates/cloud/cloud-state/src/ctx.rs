@@ -2,6 +2,7 @@
 
 use crate::feed::TopicId;
 use crate::identity::{Caller, Scope};
+use crate::image::Flow;
 use crate::local_state::LocalState;
 use crate::vault::mac;
 use crate::work::{Work, WorkResult};
@@ -54,6 +55,8 @@ pub struct Ctx<'a> {
     pub done: &'a [(Work, WorkResult)],
     /// How often [`Ctx::random`] was asked.
     pub draws: Cell<u32>,
+    /// A handler puts here the transfer that goes with its answer. A refusal or a 304 drops it.
+    pub flow: Cell<Option<Flow>>,
 }
 
 fn id_of(random: &[u8; 32]) -> String {

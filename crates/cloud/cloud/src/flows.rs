@@ -4,6 +4,7 @@ use crate::disks::{Fail, Stop, files};
 use crate::inspection::{Claim, pass};
 use crate::shell::Shell;
 use crate::transfers::Transfer;
+use cloud_core::ClientResponse;
 use cloud_core::image::{Content, Flow};
 use cloud_core::members::Command;
 use host_state::incarnation::INCARNATION_HEADER;
@@ -70,9 +71,11 @@ async fn with_incarnation(shell: &Shell, request: &Request, answer: Answer) -> A
 /// Answers a request that may come with a file, or want one.
 pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Reply {
     let head = Request { body: Default::default(), ..request.clone() };
-    let answer = with_members(&shell, &head, shell.requests.request(request).await);
-    let mut answer = with_incarnation(&shell, &head, answer).await;
-    match (Flow::take(&mut answer), body) {
+    let ClientResponse { answer, flow } = shell.requests.request_with_flow(request).await;
+    let answer = with_members(&shell, &head, answer);
+    let answer = with_incarnation(&shell, &head, answer).await;
+
+    match (flow, body) {
         (Some(Flow::Store { image, format, stores_mismatch, ticket, project }), Some(body)) => {
             // (As a task: it has to end well although the client goes away.)
             let stored = spawn_local(async move {

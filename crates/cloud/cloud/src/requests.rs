@@ -1,7 +1,7 @@
 //! [`Requests`]: hands requests to the machine, and brings each answer to who asked.
 
 use cloud_core::members::{Command, Response};
-use cloud_core::{Cloud, CloudEvent};
+use cloud_core::{ClientResponse, Cloud, CloudEvent};
 use http_core::{Answer, Fault, Form, Request};
 use raft_group::RaftGroup;
 use replica::Event;
@@ -20,7 +20,7 @@ const BACKLOG: Duration = Duration::from_secs(2);
 /// The requests that wait for the machine.
 pub struct Requests {
     pub raft_group: Rc<RaftGroup<Cloud>>,
-    waiting: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
+    waiting: RefCell<BTreeMap<u64, oneshot::Sender<ClientResponse>>>,
     last: Cell<u64>,
     /// This member has had no leader for longer than an election takes.
     is_cut_off: Cell<bool>,
@@ -71,13 +71,18 @@ impl Requests {
 
     /// Asks the machine.
     pub async fn request(&self, request: Request) -> Answer {
+        self.request_with_flow(request).await.answer
+    }
+
+    /// The same for a request that may begin the transfer of a file.
+    pub async fn request_with_flow(&self, request: Request) -> ClientResponse {
         let no_majority =
             || unavailable("This member of the cloud reaches no majority. Ask another, or later.");
         if self.is_cut_off.get() {
-            return no_majority();
+            return no_majority().into();
         }
         if self.may_be_stale() {
-            return unavailable("This member of the cloud has hung. Ask again.");
+            return unavailable("This member of the cloud has hung. Ask again.").into();
         }
 
         let number = self.last.get() + 1;
@@ -87,7 +92,7 @@ impl Requests {
 
         let _entry = Entry(self, number);
         self.event(CloudEvent::Request(number, request));
-        answer.await.unwrap_or_else(|_| no_majority())
+        answer.await.unwrap_or_else(|_| no_majority().into())
     }
 
     /// Asks the leader.
@@ -105,9 +110,9 @@ impl Requests {
     }
 
     /// The machine has answered.
-    pub fn answer(&self, number: u64, answer: Answer) {
+    pub fn answer(&self, number: u64, response: ClientResponse) {
         if let Some(to) = self.waiting.borrow_mut().remove(&number) {
-            let _ = to.send(answer);
+            let _ = to.send(response);
         }
     }
 

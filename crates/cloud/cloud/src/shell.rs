@@ -12,7 +12,7 @@ use crate::passwords::Workers;
 use crate::requests::Requests;
 use crate::transfers::Transfers;
 use cloud_core::members::Membership;
-use cloud_core::{Cloud, CloudEffect, CloudEvent, Work, WorkResult};
+use cloud_core::{ClientResponse, Cloud, CloudEffect, CloudEvent, Work, WorkResult};
 use messages::Message;
 use raft_group::Host;
 use replica::{Event, QuorumInfo, SessionId};
@@ -130,7 +130,10 @@ impl Host<Cloud> for Shell {
 
     fn carry_out(&self, effect: CloudEffect) {
         match effect {
-            CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
+            CloudEffect::Answer(number, answer) => self.requests.answer(number, answer.into()),
+            CloudEffect::Flow(number, answer, flow) => {
+                self.requests.answer(number, ClientResponse { answer, flow: Some(flow) });
+            }
             CloudEffect::Work(number, work @ (Work::Inventory { .. } | Work::Directory(_))) => {
                 let ceph = self.ceph();
                 let requests = self.requests.clone();

@@ -106,7 +106,7 @@ pub fn fuzz_wire(data: &[u8]) {
 /// Samples for [`fuzz_wire`].
 pub fn wire_samples() -> Vec<Vec<u8>> {
     let request = ForwardedRequest(Request::new(Method::Post, "/v3/auth/tokens"));
-    let response = ForwardedResponse(Answer::empty(204).with("a", "b"));
+    let response = ForwardedResponse(Answer::empty(204).with("a", "b").into());
     vec![
         denc::to_bytes(&request, denc::Features::ALL).to_vec(),
         denc::to_bytes(&response, denc::Features::ALL).to_vec(),

@@ -11,6 +11,7 @@ use crate::jobs::{JobOutcome, JobSpec, JobTransition};
 use crate::machine::{Cloud, CloudEffect, CloudEvent};
 use crate::service::SERVICES;
 use crate::volume;
+use crate::wire::ClientResponse;
 use cloud_state::service::May;
 use cloud_state::{Ceph, Options, State, Work, WorkResult};
 use host_state::{AgentReport, BalancerReport, DesiredHostState, ObservedServer};
@@ -329,8 +330,8 @@ impl Scene {
         let mut request = self.request(user, line);
         request.headers.extend(headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         let is_read = request.method == Method::Get;
-        let mut answer = self.answer(request);
-        if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
+        let ClientResponse { answer, flow } = self.answer(request);
+        if let Some(Flow::Store { ticket, .. }) = flow {
             self.answer(Flow::ended(&ticket, &Ok(Content { refusal: self.refusal.clone(), ..content() })));
         }
 
@@ -386,7 +387,7 @@ impl Scene {
 
     /// The host says that all is as it is wished.
     fn run_agent(&mut self) {
-        let answer = self.answer(self.request("admin", "GET /compute/agents/node/state"));
+        let answer = self.answer(self.request("admin", "GET /compute/agents/node/state")).answer;
         let Ok(desired) = serde_json::from_slice::<DesiredHostState>(&answer.body) else { return };
         let servers = desired.servers.iter().map(ObservedServer::as_desired).collect();
         let balancers =
@@ -405,17 +406,17 @@ impl Scene {
         self.handle(CloudEvent::Tick([9; 32]));
     }
 
-    fn answer(&mut self, mut request: Request) -> Answer {
+    fn answer(&mut self, mut request: Request) -> ClientResponse {
         self.count += 1;
         request.random[..8].copy_from_slice(&self.count.to_le_bytes());
         self.handle(CloudEvent::Request(self.count, request))
     }
 
     /// Every password is right, and every job works.
-    fn handle(&mut self, event: CloudEvent) -> Answer {
+    fn handle(&mut self, event: CloudEvent) -> ClientResponse {
         let now = NOW + Duration::from_millis(self.count);
         let mut events = VecDeque::from([Event::Own(event)]);
-        let mut answer = Answer::empty(304);
+        let mut response = ClientResponse::from(Answer::empty(304));
         while let Some(event) = events.pop_front() {
             for effect in self.cloud.handle(now, event) {
                 match effect {
@@ -426,7 +427,12 @@ impl Scene {
                         events.push_back(Event::Committed(p));
                     }
                     Effect::Own(CloudEffect::Resume) => events.push_back(Event::Own(CloudEvent::Resume)),
-                    Effect::Own(CloudEffect::Answer(number, a)) if number == self.count => answer = a,
+                    Effect::Own(CloudEffect::Answer(number, answer)) if number == self.count => {
+                        response = answer.into();
+                    }
+                    Effect::Own(CloudEffect::Flow(number, answer, flow)) if number == self.count => {
+                        response = ClientResponse { answer, flow: Some(flow) };
+                    }
                     Effect::Own(CloudEffect::Work(number, work)) => {
                         let done = match work {
                             Work::Hash { .. } => WorkResult::Hash("h".into()),
@@ -483,6 +489,6 @@ impl Scene {
             }
         }
 
-        answer
+        response
     }
 }

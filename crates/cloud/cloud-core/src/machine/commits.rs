@@ -24,7 +24,7 @@ impl Cloud {
         if !self.next.is_changed() {
             self.jobs.committed();
             for w in self.proposals.take_next() {
-                self.respond(w.in_flight.origin, w.answer, out);
+                self.respond(w.in_flight.origin, w.response, out);
             }
             return;
         }
@@ -37,7 +37,7 @@ impl Cloud {
         self.next.stage(&self.vault, &mut batch);
 
         let answer = |w: &Waiting| {
-            let front = self.vault.seal(ANSWER, &packed(&w.answer));
+            let front = self.vault.seal(ANSWER, &packed(&w.response));
             (
                 w.request_id,
                 replica::Answer {
@@ -89,7 +89,7 @@ impl Cloud {
         out.extend(events.into_iter().flatten().map(|line| Effect::Own(CloudEffect::Audit(line))));
         self.answers.commit(&p.batch);
         for w in self.proposals.committed(p) {
-            self.respond(w.in_flight.origin, w.answer, out);
+            self.respond(w.in_flight.origin, w.response, out);
         }
 
         if !self.quorum.leads {

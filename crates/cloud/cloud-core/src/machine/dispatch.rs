@@ -3,7 +3,7 @@
 use super::{ANSWER, Cloud};
 use crate::limits::{self, RateLimiter};
 use crate::waiting::InFlightRequest;
-use crate::wire::ForwardedRequest;
+use crate::wire::{ClientResponse, ForwardedRequest};
 use crate::{conditions, service};
 use bytes::Bytes;
 use cloud_compute as compute;
@@ -23,9 +23,9 @@ use types::Utime;
 
 /// The end of one step of a request.
 pub(super) enum Outcome {
-    Answer(Answer),
+    Answer(ClientResponse),
     /// An answer, once the change is durable.
-    Changed(replica::RequestId, Answer),
+    Changed(replica::RequestId, ClientResponse),
     Forward,
     Work(Work),
     Wait(Vec<TopicId>),
@@ -74,7 +74,7 @@ fn admit(
 }
 
 impl Cloud {
-    fn remembered(&self, request_id: &replica::RequestId) -> Option<Answer> {
+    fn remembered(&self, request_id: &replica::RequestId) -> Option<ClientResponse> {
         let sealed = &self.answers.answer(request_id)?.front;
         let open = self.vault.open(ANSWER, sealed)?;
         denc::from_bytes_exact(&Bytes::copy_from_slice(&open)).ok()
@@ -84,18 +84,21 @@ impl Cloud {
         let request = &in_flight.request;
         let Some((service, path, root)) = service::find(request) else {
             let message = Fault::not_found("No service of this cloud is there.");
-            return Outcome::Answer(service::refusal(request, &message));
+            return Outcome::Answer(service::refusal(request, &message).into());
         };
 
-        let named = |answer| service::with_request_id(service, request, answer);
+        let named = |ClientResponse { answer, flow }: ClientResponse| ClientResponse {
+            answer: service::with_request_id(service, request, answer),
+            flow,
+        };
         match self.dispatch(now, in_flight, service, path, root) {
-            Ok(Outcome::Answer(answer)) => Outcome::Answer(named(answer)),
-            Ok(Outcome::Changed(request_id, answer)) => Outcome::Changed(request_id, named(answer)),
+            Ok(Outcome::Answer(response)) => Outcome::Answer(named(response)),
+            Ok(Outcome::Changed(request_id, response)) => Outcome::Changed(request_id, named(response)),
             Ok(outcome) => outcome,
             Err(Halt::Work(work)) => Outcome::Work(work),
             Err(Halt::Wait(topics)) => Outcome::Wait(topics),
             Err(Halt::Pending(topic)) => Outcome::Pending(topic),
-            Err(Halt::Fault(fault)) => Outcome::Answer(named(service::refusal(request, &fault))),
+            Err(Halt::Fault(fault)) => Outcome::Answer(named(service::refusal(request, &fault).into())),
         }
     }
 
@@ -130,7 +133,7 @@ impl Cloud {
             }
             // (Their router answers, in a form of its own.)
             let body = serde_json::json!({"message": message, "code": "404 Not Found", "title": "Not Found"});
-            return Ok(Outcome::Answer(Answer::json(404, &body)));
+            return Ok(Outcome::Answer(Answer::json(404, &body).into()));
         }
 
         // Access rules see the path as it came.
@@ -148,11 +151,13 @@ impl Cloud {
             caller: None,
             done: &in_flight.done,
             draws: Cell::new(0),
+            flow: Cell::new(None),
         };
 
         if request.method == Method::Get && path == openapi::PATH {
             admit(&ctx, &self.state, &mut self.rates, in_flight, (service, path))?;
-            return Ok(Outcome::Answer(Answer::json(200, &openapi::document(service, &ctx.root, version))));
+            let document = openapi::document(service, &ctx.root, version);
+            return Ok(Outcome::Answer(Answer::json(200, &document).into()));
         }
 
         if !matches!(found, Found::Route(..))
@@ -188,9 +193,9 @@ impl Cloud {
         let is_change = matches!(run, Run::Change(_) | Run::Report(..));
         if is_change
             && self.quorum.leads
-            && let Some(answer) = self.remembered(&request_id_of(request, None))
+            && let Some(response) = self.remembered(&request_id_of(request, None))
         {
-            return Ok(Outcome::Answer(answer));
+            return Ok(Outcome::Answer(response));
         }
 
         if let May::Rule(rule, target) = route.entry.may {
@@ -214,22 +219,28 @@ impl Cloud {
         }
 
         request.check_query()?;
-        let mark = |answer: Answer| match service.microversions.zip(version) {
-            Some((all, one)) => all.mark(one, answer),
-            None => answer,
+        let complete = |answer: Answer| {
+            // A client that has the file already gets none.
+            let flow = ctx.flow.take().filter(|_| answer.status != 304);
+            let answer = match service.microversions.zip(version) {
+                Some((all, one)) => all.mark(one, answer),
+                None => answer,
+            };
+            ClientResponse { answer, flow }
         };
+
         if let Run::Report(unchanged, _) = run
             && self.quorum.leads
             && let Some(answer) = unchanged(&ctx, &self.next)
         {
-            return Ok(Outcome::Answer(mark(conditions::check(&ctx, service, &self.next, answer)?)));
+            return Ok(Outcome::Answer(complete(conditions::check(&ctx, service, &self.next, answer)?)));
         }
 
         match run {
             Run::Change(_) | Run::Leader(_) | Run::Report(..) if !self.quorum.leads => Ok(Outcome::Forward),
             Run::Read(read) | Run::Leader(read) | Run::MostlyRead(read, _) => {
                 let answer = conditions::check(&ctx, service, &self.state, read(&ctx, &self.state)?)?;
-                Ok(Outcome::Answer(mark(answer)))
+                Ok(Outcome::Answer(complete(answer)))
             }
             Run::Change(change) | Run::Report(_, change) => {
                 // (The same user may ask the same for another project, or with fewer rights.)
@@ -238,8 +249,8 @@ impl Cloud {
                     format!("{} {:?} {:?}{trust}", token.user, token.scope, token.credential)
                 };
                 let request_id = request_id_of(request, ctx.caller.as_ref().map(of).as_deref());
-                if let Some(answer) = self.remembered(&request_id) {
-                    return Ok(Outcome::Answer(answer));
+                if let Some(response) = self.remembered(&request_id) {
+                    return Ok(Outcome::Answer(response));
                 }
 
                 if let Some(w) = self.proposals.waiting().find(|w| w.request_id == request_id) {
@@ -260,9 +271,9 @@ impl Cloud {
                     return Ok(Outcome::Pending(topic));
                 }
 
-                let answer = mark(conditions::check(&ctx, service, &self.next, reply?)?);
+                let response = complete(conditions::check(&ctx, service, &self.next, reply?)?);
                 self.next = next;
-                Ok(Outcome::Changed(request_id, answer))
+                Ok(Outcome::Changed(request_id, response))
             }
         }
     }

@@ -16,10 +16,11 @@ use crate::members::{self, MemberId, Membership, Secrets};
 use crate::service;
 use crate::waiters::Waiters;
 use crate::waiting::{Checks, InFlightRequest, RequestOrigin};
-use crate::wire::{Edge, ForwardedRequest, ForwardedResponse};
+use crate::wire::{ClientResponse, Edge, ForwardedRequest, ForwardedResponse};
 use cloud_compute as compute;
 use cloud_identity as identity;
 use cloud_state::feed::Changes;
+use cloud_state::image::Flow;
 use cloud_state::members::View;
 use cloud_state::storage::Health;
 use cloud_state::vault::{Vault, mac};
@@ -80,6 +81,8 @@ pub enum CloudEvent {
 pub enum CloudEffect {
     /// Answer a client.
     Answer(u64, Answer),
+    /// Answer a client, and transfer an image's file from it or to it.
+    Flow(u64, Answer, Flow),
     /// Do this elsewhere; [`CloudEvent::Done`] brings the result.
     Work(u64, Work),
     /// Begin or end work outside of the state; [`CloudEvent::JobDone`] brings the result.
@@ -99,7 +102,7 @@ type Out = Vec<Effect<Edge, CloudEffect>>;
 struct Waiting {
     in_flight: InFlightRequest,
     request_id: replica::RequestId,
-    answer: Answer,
+    response: ClientResponse,
 }
 
 #[derive(Debug)]
@@ -251,17 +254,20 @@ impl Cloud {
         self.readable && self.quorum.leader.is_some()
     }
 
-    fn respond(&self, origin: RequestOrigin, answer: Answer, out: &mut Out) {
+    fn respond(&self, origin: RequestOrigin, response: ClientResponse, out: &mut Out) {
         out.push(match origin {
-            RequestOrigin::Local(number) => Effect::Own(CloudEffect::Answer(number, answer)),
+            RequestOrigin::Local(number) => Effect::Own(match response.flow {
+                Some(flow) => CloudEffect::Flow(number, response.answer, flow),
+                None => CloudEffect::Answer(number, response.answer),
+            }),
             RequestOrigin::Member(session, tid) => {
-                Effect::Send(session, message(&ForwardedResponse(answer)).with_tid(tid))
+                Effect::Send(session, message(&ForwardedResponse(response)).with_tid(tid))
             }
         });
     }
 
     fn refuse(&self, in_flight: &InFlightRequest, fault: &Fault, out: &mut Out) {
-        self.respond(in_flight.origin, service::refusal(&in_flight.request, fault), out);
+        self.respond(in_flight.origin, service::refusal(&in_flight.request, fault).into(), out);
     }
 
     fn busy(&self, in_flight: &InFlightRequest, out: &mut Out) {
@@ -290,16 +296,17 @@ impl Cloud {
         }
 
         let next = self.proposals.waiting_for_next();
-        let bytes: usize = next.iter().map(|w| w.in_flight.request.len_bytes() + w.answer.body.len()).sum();
+        let bytes: usize =
+            next.iter().map(|w| w.in_flight.request.len_bytes() + w.response.answer.body.len()).sum();
         let is_full = self.quorum.leads && (next.len() >= SHARE_MAX || bytes >= SHARE_BYTES_MAX);
         if !self.can_serve() || is_full {
             return self.park(in_flight, out);
         }
 
         match self.outcome(now, &in_flight) {
-            Outcome::Answer(answer) => self.respond(in_flight.origin, answer, out),
-            Outcome::Changed(request_id, answer) => {
-                self.proposals.wait(Waiting { in_flight, request_id, answer })
+            Outcome::Answer(response) => self.respond(in_flight.origin, response, out),
+            Outcome::Changed(request_id, response) => {
+                self.proposals.wait(Waiting { in_flight, request_id, response })
             }
             Outcome::Waits => {}
             Outcome::Pending(_) if has_waited(&in_flight, now) || self.waiters.len() >= WAITERS_MAX => {
@@ -313,7 +320,7 @@ impl Cloud {
                 self.waiters.add(InFlightRequest { is_pending: true, ..in_flight }, vec![topic])
             }
             Outcome::Wait(_) if has_waited(&in_flight, now) => {
-                self.respond(in_flight.origin, Answer::empty(304), out)
+                self.respond(in_flight.origin, Answer::empty(304).into(), out)
             }
             Outcome::Wait(_) if self.waiters.len() >= WAITERS_MAX => self.busy(&in_flight, out),
             Outcome::Wait(topics) => self.waiters.add(in_flight, topics),
@@ -479,7 +486,7 @@ impl Cloud {
             if in_flight.is_pending {
                 self.run(now, in_flight, out);
             } else {
-                self.respond(in_flight.origin, Answer::empty(304), out);
+                self.respond(in_flight.origin, Answer::empty(304).into(), out);
             }
         }
     }
@@ -555,10 +562,10 @@ impl Machine for Cloud {
                 Err(_) => out.push(Effect::Close(session)),
             },
             Event::Routed(_, msg) => {
-                if let (Some(in_flight), Ok(ForwardedResponse(answer))) =
+                if let (Some(in_flight), Ok(ForwardedResponse(response))) =
                     (self.forwarded.remove(&msg.header.tid), msg.decode())
                 {
-                    self.respond(in_flight.origin, answer, &mut out);
+                    self.respond(in_flight.origin, response, &mut out);
                 }
             }
             Event::Committed(p) => self.committed(now, &p, &mut out),

@@ -185,8 +185,8 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
 
         let path = format!("{root}{}", filled(target, &scene.ids));
         let request = w.request(Method::parse(method).unwrap(), &path, &headers, &body);
-        let mut answer = w.send(0, request).unwrap();
-        if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
+        let answer = w.send(0, request).unwrap();
+        if let Some(Flow::Store { ticket, .. }) = w.flow.take() {
             let content =
                 Content { size: 1, virtual_size: 1, checksum: "c".into(), sha512: "s".into(), refusal: None };
             let mut end = Flow::ended(&ticket, &Ok(content));

@@ -1,14 +1,26 @@
 //! The requests and answers that carry an image's bytes.
 
+use cloud_core::ClientResponse;
 use cloud_image::{Flow, takes_bytes};
 use http_core::{Answer, Method, Request};
 
 #[test]
-fn a_flow_travels_with_its_answer_and_leaves_it() {
-    let flow = Flow::Send { image: "i".into(), range: 0..5, project: "p".into() };
-    let mut answer = flow.with(Answer::empty(200).with("content-md5", "x"));
-    assert_eq!(Flow::take(&mut answer), Some(flow));
-    assert_eq!((answer.headers.len(), Flow::take(&mut answer)), (1, None));
+fn a_flow_is_stored_and_sent_as_the_first_header_of_its_answer() {
+    let flow = Flow::Store {
+        image: "i".into(),
+        format: "raw".into(),
+        stores_mismatch: false,
+        ticket: "t".into(),
+        project: "p".into(),
+    };
+    let response = ClientResponse { answer: Answer::empty(204).with("a", "b"), flow: Some(flow) };
+
+    let json = r#"{"Store":{"image":"i","format":"raw","stores_mismatch":false,"ticket":"t","project":"p"}}"#;
+    let released = Answer::empty(204).with("loligo-flow", json).with("a", "b");
+    let bytes = denc::to_bytes(&released, denc::Features::ALL);
+
+    assert_eq!(denc::to_bytes(&response, denc::Features::ALL), bytes);
+    assert_eq!(denc::from_bytes_exact::<ClientResponse>(&bytes).unwrap(), response);
 }
 
 #[test]

@@ -26,9 +26,8 @@ fn id(v: &Value) -> String {
 fn put_file(w: &mut World, token: &str, path: &str) -> (Answer, Option<Flow>) {
     let headers = [("x-auth-token", token), ("content-type", "application/octet-stream")];
     let request = w.request(Put, path, &headers, &Value::Null);
-    let mut answer = w.send(0, request).unwrap();
-    let flow = Flow::take(&mut answer);
-    (answer, flow)
+    let answer = w.send(0, request).unwrap();
+    (answer, w.flow.take())
 }
 
 /// Tells how an upload ended, as the program does.
@@ -89,9 +88,41 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
     assert_eq!((&shown["status"], &shown["size"]), (&json!("active"), &json!(3_u64 << 30)));
     assert_eq!(shown["os_distro"], "debian");
 
-    let mut answer = w.call(&admin, Get, &format!("{path}/file"), Value::Null);
-    let Some(Flow::Send { image, range, project }) = Flow::take(&mut answer) else { panic!("{answer:?}") };
+    let answer = w.call(&admin, Get, &format!("{path}/file"), Value::Null);
+    let Some(Flow::Send { image, range, project }) = w.flow.take() else { panic!("{answer:?}") };
     assert_eq!((image, range, project.is_empty()), (id, 0..3 << 30, false));
+}
+
+#[test]
+fn a_repeated_upload_gets_its_flow_again_from_the_next_leader() {
+    let mut w = World::new(3);
+    let image = w.post("/image/v2/images", json!({"disk_format": "raw", "container_format": "bare"}));
+    let admin = w.admin.clone();
+    let headers = [("x-auth-token", admin.as_str()), ("content-type", "application/octet-stream")];
+    let request = w.request(Put, &format!("/image/v2/images/{}/file", id(&image)), &headers, &Value::Null);
+
+    w.send(1, request.clone()).unwrap();
+    let first = w.flow.take().unwrap();
+
+    w.elect(2);
+    let answer = w.send(1, request).unwrap();
+    assert_eq!(w.flow, Some(first));
+    assert_eq!(answer.header("loligo-flow"), None);
+}
+
+#[test]
+fn a_client_that_has_the_file_gets_no_flow() {
+    let mut w = World::new(1);
+    let admin = w.admin.clone();
+    let image = w.post("/image/v2/images", json!({"disk_format": "raw", "container_format": "bare"}));
+    let path = format!("/image/v2/images/{}/file", id(&image));
+    let (_, flow) = put_file(&mut w, &admin, &path);
+    assert_eq!(end(&mut w, &flow.unwrap(), Ok(content())), 204);
+
+    let request =
+        w.request(Get, &path, &[("x-auth-token", admin.as_str()), ("if-none-match", "*")], &Value::Null);
+    assert_eq!(w.send(0, request).unwrap().status, 304);
+    assert_eq!(w.flow, None);
 }
 
 #[test]

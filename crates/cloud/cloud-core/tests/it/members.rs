@@ -154,9 +154,8 @@ fn the_leader_hears_of_an_upload_at_another_member_until_its_image_is_deleted() 
     let admin = w.admin.clone();
     let headers = [("x-auth-token", admin.as_str()), ("content-type", "application/octet-stream")];
     let request = w.request(Put, &format!("{path}/file"), &headers, &Value::Null);
-    let Some(Flow::Store { ticket, .. }) = Flow::take(&mut w.send(1, request).unwrap()) else {
-        panic!("no upload")
-    };
+    w.send(1, request).unwrap();
+    let Some(Flow::Store { ticket, .. }) = w.flow.take() else { panic!("no upload") };
     run(&mut w, 1, &Command::ReportUpload(ticket.clone())).unwrap();
 
     let is_uploading = |after| w.members[0].view().is_uploading(w.now + Duration::from_secs(after), &ticket);

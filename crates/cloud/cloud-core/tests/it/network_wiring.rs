@@ -53,6 +53,7 @@ fn by_member<T>(random: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T
         caller: Some(caller),
         done: &[],
         draws: Cell::new(0),
+        flow: Cell::new(None),
     })
 }
 

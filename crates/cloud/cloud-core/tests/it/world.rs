@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use cloud_core::identity::BootstrapOptions;
+use cloud_core::image::Flow;
 use cloud_core::jobs::JobTransition;
 use cloud_core::members::MemberId;
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Edge, Options, Work, WorkResult};
@@ -32,6 +33,8 @@ pub struct World {
     pub turns: Vec<(usize, JobTransition)>,
     /// The members that the leader wants in the log (`+b`), or out of it (`-b`).
     pub log_changes: Vec<String>,
+    /// The flow that came with the last answer.
+    pub flow: Option<Flow>,
     answers: BTreeMap<u64, Answer>,
     queue: VecDeque<(usize, Event<Edge, CloudEvent>)>,
     last: u64,
@@ -87,6 +90,7 @@ impl World {
             mute: false,
             turns: Vec::new(),
             log_changes: Vec::new(),
+            flow: None,
             answers: BTreeMap::new(),
             queue: VecDeque::new(),
             last: 0,
@@ -142,7 +146,14 @@ impl World {
                     self.queue.push_back((m, Event::Committed(p.clone())));
                 }
             }
-            Effect::Own(CloudEffect::Answer(number, answer)) => drop(self.answers.insert(number, answer)),
+            Effect::Own(CloudEffect::Answer(number, answer)) => {
+                self.answers.insert(number, answer);
+                self.flow = None;
+            }
+            Effect::Own(CloudEffect::Flow(number, answer, flow)) => {
+                self.answers.insert(number, answer);
+                self.flow = Some(flow);
+            }
             Effect::Own(CloudEffect::Work(..)) if self.is_hashing_stuck => {}
             Effect::Own(CloudEffect::Work(number, Work::OpenId(..))) => {
                 let done = WorkResult::OpenId(Ok(self.provider_answer.clone()));
