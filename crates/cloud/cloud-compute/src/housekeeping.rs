@@ -1,7 +1,11 @@
 //! Housekeeping: hosts that are silent, tasks that take too long, records that are of no
 //! use any more.
 
-use crate::{fence, live_migration, other_services, restores, tasks};
+use crate::actions::tasks;
+use crate::hosts::fence;
+use crate::migration::live_migration;
+use crate::other_services;
+use crate::snapshots::restores;
 use cloud_state::compute::{ConsolesBy, Hosts, MigrationsBy, Server, ServersBy};
 use cloud_state::table::Row;
 use cloud_state::{HostFailure, State, Timestamp};

@@ -1,12 +1,14 @@
 //! The paths of compute, each with its rule and its handler.
 
+use crate::guests::{consoles, diagnostics, password, tpm};
+use crate::hosts::{agents, aggregates, desired, fence, hypervisors};
 use crate::input::refusal;
-use crate::policy as rule;
-use crate::{
-    actions, agents, aggregates, attach, consoles, create, desired, diagnostics, events, fence, flavors,
-    groups, history, hypervisors, keys, level, lists, migration_api, password, quotas, server_snapshots,
-    servers, tls, usage, versions,
-};
+use crate::migration::migration_api;
+use crate::operator::{self, level, metrics, steward, tls};
+use crate::resources::{flavors, groups, keys, quotas, usage};
+use crate::servers::{self, attach, create, events, history, lists};
+use crate::snapshots::{restores, server_snapshots};
+use crate::{actions, policy as rule, versions};
 use cloud_proxies::{addresses, images, networks, security_groups, volumes};
 use cloud_route::{route, under};
 use cloud_state::rights::Rule;
@@ -58,35 +60,30 @@ pub const ROUTES: &[Route<Entry>] = &[
     of_agent("/agents/{host}/questions", Run::Leader(desired::questions)),
     change(Post, "/agents/{host}/ceph-addresses", Everybody, fence::report_addresses),
     change(Post, "/agents/{host}/password", Everybody, password::post),
-    route!(Post, "/agents/{host}/tpm", Everybody, crate::tpm::post),
+    route!(Post, "/agents/{host}/tpm", Everybody, tpm::post),
     read("/agents/{host}/ca-proof", Everybody, tls::ca_proof),
     read("/agents/{host}/console-certificate", Everybody, tls::console_certificate),
     // Upgrades.
     change(Get, "/format-level", under(rule::FORMAT_LEVEL_SHOW), level::show),
     post("/format-level/finalize", rule::FORMAT_LEVEL_FINALIZE, level::finalize),
     // Prometheus.
-    get("/metrics", rule::METRICS_SHOW, crate::metrics::admit),
+    get("/metrics", rule::METRICS_SHOW, metrics::admit),
     // The operator's web pages.
-    route!(Get, "/operator", rule::OPERATOR_SHOW, crate::operator::admit),
-    route!(Post as Read, "/operator/cluster", rule::OPERATOR_CHANGE_CLUSTER, crate::operator::admit),
-    route!(Get as Leader, "/operator/health", rule::OPERATOR_SHOW, crate::steward::health),
-    route!(Get, "/operator/disks", rule::OPERATOR_BACKUP, crate::steward::inventory),
-    route!(Get, "/operator/records", rule::OPERATOR_BACKUP, crate::operator::admit_backup),
-    route!(
-        Post as Leader,
-        "/operator/servers/{server_id}/freeze",
-        rule::OPERATOR_BACKUP,
-        crate::steward::freeze
-    ),
-    route!(Post as Leader, "/operator/servers/{server_id}/thaw", rule::OPERATOR_BACKUP, crate::steward::thaw),
-    route!(Post, "/operator/restores", rule::OPERATOR_RESTORE, crate::restores::begin),
-    route!(Get, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, crate::restores::show),
-    route!(Delete, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, crate::restores::cancel),
-    route!(Post, "/operator/restores/{restore_id}/renew", rule::OPERATOR_RESTORE, crate::restores::renew),
-    route!(Post, "/operator/restores/{restore_id}/swap", rule::OPERATOR_RESTORE, crate::restores::swap),
-    route!(Get, "/backup-rights", rule::BACKUP_RIGHTS, crate::steward::backup_rights),
-    route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, crate::operator::drain),
-    route!(Delete, "/operator/members/{name}", rule::OPERATOR_REMOVE_MEMBER, crate::operator::remove_member),
+    route!(Get, "/operator", rule::OPERATOR_SHOW, operator::admit),
+    route!(Post as Read, "/operator/cluster", rule::OPERATOR_CHANGE_CLUSTER, operator::admit),
+    route!(Get as Leader, "/operator/health", rule::OPERATOR_SHOW, steward::health),
+    route!(Get, "/operator/disks", rule::OPERATOR_BACKUP, steward::inventory),
+    route!(Get, "/operator/records", rule::OPERATOR_BACKUP, operator::admit_backup),
+    route!(Post as Leader, "/operator/servers/{server_id}/freeze", rule::OPERATOR_BACKUP, steward::freeze),
+    route!(Post as Leader, "/operator/servers/{server_id}/thaw", rule::OPERATOR_BACKUP, steward::thaw),
+    route!(Post, "/operator/restores", rule::OPERATOR_RESTORE, restores::begin),
+    route!(Get, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, restores::show),
+    route!(Delete, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, restores::cancel),
+    route!(Post, "/operator/restores/{restore_id}/renew", rule::OPERATOR_RESTORE, restores::renew),
+    route!(Post, "/operator/restores/{restore_id}/swap", rule::OPERATOR_RESTORE, restores::swap),
+    route!(Get, "/backup-rights", rule::BACKUP_RIGHTS, steward::backup_rights),
+    route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, operator::drain),
+    route!(Delete, "/operator/members/{name}", rule::OPERATOR_REMOVE_MEMBER, operator::remove_member),
     route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, diagnostics::usage),
     // Snapshots of servers.
     route!(Get, "/servers/{server_id}/snapshots", rule::SERVERS, server_snapshots::list),

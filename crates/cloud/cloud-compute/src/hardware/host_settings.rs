@@ -1,7 +1,7 @@
 //! [`HostSettings`]: the operator's commands about what compute hosts offer to servers.
 
 use super::cpu;
-use crate::scheduler;
+use crate::hosts::scheduler;
 use cloud_state::State;
 use cloud_state::compute::{Host, Reserved};
 use host_state::cpu::{CpuChoice, CpuReport};

@@ -5,8 +5,8 @@
 
 use super::settings::{Owner, Settings};
 use super::{drives, profile};
-use crate::mapping::Mapping;
 use crate::other_services;
+use crate::servers::mapping::Mapping;
 use cloud_state::compute::hardware::{Bus, Drive, Profile, Properties, Rescue};
 use cloud_state::compute::{Disk, DiskJob, NewDisk, Plug, Server, Source, Step, TaskState};
 use cloud_state::{Ctx, State};

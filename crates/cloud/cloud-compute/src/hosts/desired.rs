@@ -1,0 +1,180 @@
+//! A host's desired state: whole for agents of release adac8ea, and in parts ([`host_state::sync`]).
+
+use super::agents::{self, body, host};
+use super::logins;
+use crate::hardware::cpu;
+use crate::migration::live_migration;
+use crate::other_services;
+use cloud_network::PlanParts;
+use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
+use cloud_state::feed::{Topic, digest};
+use cloud_state::storage::HOST_USER;
+use cloud_state::{Ctx, Halt, Reply, State};
+use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
+use host_state::{DesiredHostState, Guest, Power, Storage};
+use hostnet_core::Plan;
+use http_core::Answer;
+use levels::{CloudLevel, Level};
+use serde::Serialize;
+
+/// A domain that shall go, and of which nothing else is known.
+fn gone(l: &Leftover) -> host_state::Server {
+    host_state::Server {
+        id: l.server.clone(),
+        number: l.number,
+        revision: u64::MAX,
+        power: Power::Gone,
+        start: 0,
+        started: 0,
+        hard: true,
+        is_suspended: false,
+        vcpus: 0,
+        memory_mib: 0,
+        hardware: Default::default(),
+        disks: Vec::new(),
+        ports: Vec::new(),
+        guest: Guest::default(),
+        migration: None,
+        tpm_state: None,
+    }
+}
+
+/// The cloud's own cluster, as this member sees it now.
+fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
+    let ceph = ctx.local.ceph.as_ref()?;
+    Some(Storage { fsid: ceph.fsid.clone(), monitors: ceph.monitors.clone(), user: HOST_USER.to_owned() })
+}
+
+/// The servers that a host should have, followed by the domains that it should remove.
+fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server> {
+    let compute = &state.compute;
+    let custom_cpu = cpu::of_host(compute, host);
+
+    let desired_state = move |server: &Server| {
+        let migration =
+            if server.next_host.is_some() { live_migration::part(state, server, host) } else { None };
+
+        // Until its first step on a host, a server waits for its disks.
+        let is_assigned = server.host.as_deref() == Some(host) && server.desired.number > 0;
+        if !is_assigned && migration.is_none() {
+            return None;
+        }
+
+        // A server that comes back waits until its old copy is gone.
+        let has_old_copy = compute.leftovers.get(&Leftover::key_of(host, &server.id)).is_some();
+        let is_withheld = compute.is_fenced(host) || compute.holds.get(&server.id).is_some();
+        if has_old_copy || is_withheld {
+            return None;
+        }
+
+        let tpm_state = crate::guests::tpm::of(state, server);
+        let mut desired =
+            host_state::Server { migration, tpm_state, ..agents::desired_server(state, server) };
+        cpu::customize(&mut desired.hardware, custom_cpu.as_ref());
+        logins::add_sources(state, server, host, &mut desired.disks);
+        Some(desired)
+    };
+
+    let servers = compute.servers.by(ServersBy::Host(host)).filter_map(desired_state);
+    servers.chain(compute.leftovers.starting(&format!("{host}/")).map(gone))
+}
+
+fn consoles(state: &State, host: &str) -> Vec<host_state::ConsoleAccess> {
+    let console = |s: &ConsoleToken| host_state::ConsoleAccess {
+        server: s.server.clone(),
+        token: s.token.clone(),
+        until: s.until.as_micros(),
+        is_serial: s.kind == crate::guests::consoles::SERIAL,
+    };
+    state.compute.consoles.by(ConsolesBy::Host(host)).map(console).collect()
+}
+
+fn local(state: &State, host: &str, has: Has<'_>) -> Local {
+    Local {
+        servers: servers(state, host).map(|s| Part::new(digest(&s), has, || s)).collect(),
+        consoles: consoles(state, host),
+        plan: other_services::with_queues(state, cloud_network::local_plan(state, host)),
+        reports_cpus: state.level() >= CloudLevel::V3,
+    }
+}
+
+/// With the host's id, because a host that is removed and added again counts its changes anew.
+fn local_generation(state: &State, host: &Host, parts: &PlanParts<'_>) -> u64 {
+    digest(&("local", &host.uuid, state.level().number(), parts.local_generation()))
+}
+
+fn version(ctx: &Ctx<'_>, state: &State, host: &Host, parts: &PlanParts<'_>) -> String {
+    format!(
+        "{:016x}",
+        digest(&(storage(ctx), local_generation(state, host, parts), parts.remote_generation()))
+    )
+}
+
+fn respond(body: &impl Serialize) -> Reply {
+    Ok(Answer::text(200, "application/json", serde_json::to_vec(body).expect("a response is JSON")))
+}
+
+/// `POST /agents/{host}/sync`: an agent's long poll. It runs at the leader, which has the questions.
+pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let host = host(ctx, state)?;
+    let request: SyncRequest = body(ctx)?;
+    let questions = ctx.local.hosts.exchange(&host.name, request.replies);
+
+    let parts = PlanParts::new(ctx.local, state, &host.name);
+    let version = version(ctx, state, &host, &parts);
+    let is_current = request.version == version;
+
+    // Nothing has changed. The request waits, and runs again when a commit changes one of these topics.
+    if is_current && questions.is_empty() {
+        let mut topics = parts.topics();
+        topics.push(Topic::Questions(&host.name).id());
+        return Err(Halt::Wait(topics));
+    }
+    if is_current {
+        return respond(&SyncResponse { update: None, questions });
+    }
+
+    // The agent names the parts that it has. So only the others are sent, and the cloud keeps no session.
+    let has = |generation| request.generations.contains(&generation);
+    let update = Update {
+        version,
+        storage: storage(ctx),
+        local: Part::new(local_generation(state, &host, &parts), &has, || local(state, &host.name, &has)),
+        peers: parts.peers(&has),
+        networks: parts.networks(&has),
+        groups: parts.groups(&has),
+        balancers: cloud_balancer::parts(ctx.local, state, &host.name, &has),
+    };
+    respond(&SyncResponse { update: Some(update), questions })
+}
+
+/// `GET /agents/{host}/state?version=X`: the whole state, once it has another version.
+pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let host = host(ctx, state)?;
+    let parts = PlanParts::new(ctx.local, state, &host.name);
+    let version = version(ctx, state, &host, &parts);
+    if ctx.request.query("version").as_ref() == Some(&version) {
+        return Err(Halt::Wait(parts.topics()));
+    }
+
+    let plan = other_services::with_queues(state, cloud_network::plan(state, &host.name));
+    let balancers = cloud_balancer::parts(ctx.local, state, &host.name, &|_| false);
+    respond(&DesiredHostState {
+        version,
+        servers: servers(state, &host.name).collect(),
+        consoles: consoles(state, &host.name),
+        storage: storage(ctx),
+        network: Plan { balancers: balancers.into_iter().filter_map(|part| part.content).collect(), ..plan },
+        reports_cpus: state.level() >= CloudLevel::V3,
+    })
+}
+
+/// `POST /agents/{host}/questions`: replies to the last ones; waits for the next.
+pub fn questions(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let host = host(ctx, state)?;
+    let questions = ctx.local.hosts.exchange(&host.name, body(ctx)?);
+    if questions.is_empty() {
+        return Err(Halt::Wait(vec![Topic::Questions(&host.name).id()]));
+    }
+    respond(&questions)
+}

@@ -1,0 +1,418 @@
+//! Fencing of hosts: when a [`Fence`] is raised, what follows from it, and when it is lifted.
+//!
+//! Invariants:
+//! - A server gets a new host only behind a [`Hold`], or when its old host is fenced in each cluster
+//!   that has a disk of it.
+//! - A fenced host is told only to destroy its domains, and has no ports, routers or tunnels.
+//! - Its addresses stay on the blocklist until it has destroyed them all, and [`DRAIN`] has passed.
+//!
+//! [`Hold`]: cloud_state::compute::Hold
+
+use super::agents;
+use crate::actions::tasks;
+use crate::migration::{evacuate, live_migration};
+use crate::other_services;
+use cloud_state::compute::{
+    CephAddresses, CephAddressesBy, ClusterFence, DiskJob, Fence, FenceJob, FencePhase as Phase, HoldsBy,
+    Host, Hosts, Leftover, Server, ServersBy, Step, Tables,
+};
+use cloud_state::feed::Changes;
+use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
+use cloud_state::storage::{ClusterId, Location};
+use cloud_state::{Ctx, HostFailure, Reply, State, Timestamp};
+use core::net::IpAddr;
+use http_core::{Answer, Fault};
+use levels::CloudLevel;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use types::Utime;
+
+/// Stands before a host's name in the key of its job. That for another cluster has `/FSID` behind it.
+const JOB_PREFIX: &str = "fence/";
+/// Two heartbeats are missing. A host has as long to destroy a copy before an evacuation fences it.
+const LATE: Duration = Duration::from_secs(10);
+/// The probe begins so long before the timeout ends.
+const PROBE_LEAD: Duration = Duration::from_secs(8);
+/// A host's kernel goes on sending a killed guest's last writes, at up to 120 s between two tries.
+const DRAIN: Duration = Duration::from_secs(130);
+/// An idle host that is down for so long is no part of a failure that begins now.
+const LONG_DOWN: Duration = Duration::from_secs(600);
+const ADDRESSES_MAX: usize = 64;
+
+/// `POST /agents/{host}/ceph-addresses`. The agent starts no guest before it has the response.
+pub fn report_addresses(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let host = agents::host(ctx, state)?.name;
+    let mut addresses: BTreeSet<IpAddr> = agents::body(ctx)?;
+    if state.level() < CloudLevel::V2 {
+        return Err(Fault::conflict("Format level 1 keeps no Ceph addresses.").into());
+    }
+
+    let all = &mut state.compute;
+    let stored = all.ceph_addresses.get(&host).map(|row| row.addresses.clone());
+
+    // A guest keeps the address that it has started with.
+    if has_servers(all, &host) || has_leftovers(all, &host) {
+        addresses.extend(stored.iter().flatten());
+    }
+
+    if addresses.len() > ADDRESSES_MAX {
+        let message =
+            format!("A host has at most {ADDRESSES_MAX} Ceph addresses, its earlier ones included.");
+        return Err(Fault::bad_request(message).into());
+    }
+
+    if stored.as_ref() != Some(&addresses) {
+        // Its probe was of other addresses.
+        if !all.is_fencing(&host) {
+            all.fences.remove(&host);
+        }
+        all.ceph_addresses.put(CephAddresses { host, addresses });
+    }
+
+    Ok(Answer::empty(204))
+}
+
+fn has_servers(all: &Tables, host: &str) -> bool {
+    all.servers.totals(ServersBy::Host(host)).count > 0
+}
+
+fn has_leftovers(all: &Tables, host: &str) -> bool {
+    all.leftovers.starting(&format!("{host}/")).next().is_some()
+}
+
+/// True if a host's fence would bring a server, router or balancer back. Else it could only harm.
+fn is_worthwhile(state: &State, host: &str) -> bool {
+    state.compute.has_live_migrations(host)
+        || cloud_network::can_fail_over(state, host)
+        || evacuate::can_restart_any(state, host)
+}
+
+/// A host's addresses, if no other host's guests use them.
+fn own_addresses(all: &Tables, host: &str) -> Result<BTreeSet<IpAddr>, String> {
+    let row = all.ceph_addresses.get(host).ok_or("its agent has not reported its Ceph addresses")?;
+    for address in &row.addresses {
+        if let Some(other) =
+            all.ceph_addresses.by(CephAddressesBy::Address(*address)).find(|o| o.host != host)
+        {
+            return Err(format!("it shares the address {address} with host {}", other.host));
+        }
+    }
+
+    Ok(row.addresses.clone())
+}
+
+/// The hosts that have had an agent, as one pass over them finds them.
+pub struct Census {
+    total: usize,
+    /// Those that have missed two heartbeats.
+    pub late: Vec<Host>,
+}
+
+impl Census {
+    pub fn take(all: &Tables, hosts: &Hosts, now: Utime) -> Census {
+        let mut census = Census { total: 0, late: Vec::new() };
+        for host in all.hosts.iter().filter(|h| h.up || h.facts.is_some()) {
+            census.total += 1;
+            census.late.extend((hosts.silence(now, &host.name) >= LATE).then(|| host.clone()));
+        }
+        census
+    }
+
+    /// Hosts that fall silent together point to the network, or to this member. Fenced ones do not count.
+    fn are_most_silent(&self, all: &Tables, now: Timestamp) -> bool {
+        let is_retired = |h: &&Host| !h.up && now.since(h.since) > LONG_DOWN && !has_servers(all, &h.name);
+        let unfenced = self.late.iter().filter(|h| !all.is_fencing(&h.name));
+        let (retired, silent): (Vec<_>, Vec<_>) = unfenced.partition(is_retired);
+        let fenced = all.fences.iter().filter(|fence| fence.phase >= Phase::Raising).count();
+        let silent = silent.iter().filter(|h| !h.forced_down).count();
+        2 * silent > self.total.saturating_sub(fenced + retired.len())
+    }
+}
+
+/// The leader calls this at each tick.
+pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFailure, now: Utime) {
+    if state.level() < CloudLevel::V2 {
+        return;
+    }
+
+    // When the hosts come back one by one, the last ones get their full time.
+    let calm = hosts.since_outage(now, census.are_most_silent(&state.compute, now.into()));
+    let silence =
+        |host: &str| if options.enabled { hosts.silence(now, host).min(calm) } else { Duration::ZERO };
+    let is_late = |host: &str| silence(host) + PROBE_LEAD >= options.timeout;
+
+    let all = &state.compute;
+    let concerned: BTreeSet<&String> = (census.late.iter().map(|host| &host.name))
+        .chain(all.fences.iter().map(|fence| &fence.host))
+        .chain(all.holds.iter().map(|hold| &hold.source))
+        .collect();
+    for host in concerned.into_iter().filter_map(|name| all.hosts.get(name)).cloned().collect::<Vec<_>>() {
+        let name = host.name.as_str();
+        let at = Timestamp::from(now);
+        let has_failed = silence(name) >= options.timeout;
+        match state.compute.fences.get(name).cloned() {
+            Some(mut fence) if fence.phase >= Phase::Raising => {
+                fence.restarts =
+                    options.enabled && (fence.restarts || has_failed && fence.addresses.is_some());
+                let is_back = hosts.has_heartbeat_within(now, name, LATE) && !host.forced_down;
+                follow(state, fence, is_back, at);
+            }
+            _ if is_overdue(&state.compute, &host, at) => request(state, &host, at),
+            _ if !is_late(name) || !is_worthwhile(state, name) => drop(state.compute.fences.remove(name)),
+            Some(fence) if fence.phase == Phase::Unreachable && has_failed => {
+                raise(state, Fence { restarts: true, ..fence }, at);
+            }
+            _ => suspect(state, name, at),
+        }
+    }
+}
+
+/// True when the host's agent has had its time to make a fence needless.
+fn is_overdue(all: &Tables, host: &Host, now: Timestamp) -> bool {
+    !host.up && all.is_fence_awaited(&host.name)
+        || all.holds.by(HoldsBy::Source(&host.name)).any(|hold| now.since(hold.since) >= LATE)
+}
+
+fn save(state: &mut State, fence: Fence) {
+    if state.compute.fences.get(&fence.host) != Some(&fence) {
+        state.compute.fences.put(fence);
+    }
+}
+
+fn enter(state: &mut State, fence: Fence, phase: Phase, now: Timestamp) {
+    save(state, Fence { phase, since: now, last_error: None, ..fence });
+}
+
+/// Has a host probed, unless that is in progress or done.
+fn suspect(state: &mut State, host: &str, now: Timestamp) {
+    let own = own_addresses(&state.compute, host);
+    let addresses = own.clone().ok();
+    let error = own.err();
+    if state.compute.fences.get(host).is_none_or(|fence| fence.addresses != addresses) {
+        let host = host.to_owned();
+        let phase = Phase::Suspected;
+        let clusters = BTreeMap::new();
+        save(
+            state,
+            Fence { host, phase, since: now, addresses, restarts: false, last_error: error, clusters },
+        );
+    }
+}
+
+/// Fences a host for an evacuation.
+pub fn request(state: &mut State, host: &Host, now: Timestamp) {
+    if state.compute.is_fencing(&host.name) {
+        return;
+    }
+
+    suspect(state, &host.name, now);
+    let Some(fence) = state.compute.fences.get(&host.name).cloned() else { return };
+    if fence.phase == Phase::Unreachable || fence.addresses.is_none() && host.forced_down {
+        raise(state, fence, now);
+    } else if let Some(why) = &fence.last_error {
+        evacuate::explain_wait(state, &host.name, why, now);
+    }
+}
+
+fn raise(state: &mut State, fence: Fence, now: Timestamp) {
+    if let Some(host) = state.compute.hosts.get(&fence.host).filter(|host| host.up).cloned() {
+        state.compute.hosts.put(Host { up: false, since: now, ..host });
+    }
+    other_services::host_lives(state, &fence.host, false);
+    enter(state, fence, Phase::Raising, now);
+}
+
+/// The servers that a host may run, and those that wait elsewhere for its fence.
+fn servers<'s>(all: &'s Tables, host: &str) -> impl Iterator<Item = &'s Server> + use<'s> {
+    let held = all.holds.by(HoldsBy::Source(host)).filter_map(|hold| all.servers.get(&hold.server));
+    all.servers.by(ServersBy::Host(host)).chain(held)
+}
+
+/// No guest of the host can write to the cloud's own cluster any more. The host learns of no further disk, so
+/// the other clusters that need a fence are known now.
+fn raised(state: &mut State, mut fence: Fence, now: Timestamp) {
+    let host = fence.host.clone();
+    for s in servers(&state.compute, &host) {
+        for fsid in tasks::images(state, s).into_iter().filter_map(|(at, _)| at.pool.account.cluster) {
+            fence.clusters.entry(fsid).or_default().waiting.insert(s.id.clone());
+        }
+    }
+
+    enter(state, fence, Phase::Raised, now);
+    other_services::host_removed(state, &host);
+    let all = &mut state.compute;
+    let leftover = |s: &Server| Leftover {
+        host: host.clone(),
+        server: s.id.clone(),
+        number: s.number,
+        is_inert: all.is_fenced_for(&host, &s.id),
+    };
+
+    // A suspended server has no QEMU that could write, and its domain keeps its memory.
+    for leftover in
+        all.servers.by(ServersBy::Host(&host)).filter(|s| !s.is_saved()).map(leftover).collect::<Vec<_>>()
+    {
+        all.leftovers.put(leftover);
+    }
+
+    all.touch(&host);
+    release(state, &host, now);
+}
+
+/// The servers whose copies on the host can write nowhere go on without it.
+fn release(state: &mut State, host: &str, now: Timestamp) {
+    let all = &mut state.compute;
+    for server in all.holds.by(HoldsBy::Source(host)).map(|hold| hold.server.clone()).collect::<Vec<_>>() {
+        if all.is_fenced_for(host, &server) {
+            all.release_hold(&server, host);
+        }
+    }
+
+    live_migration::host_fenced(state, host, now);
+    tasks::without(state, host, now);
+    if state.compute.fences.get(host).is_some_and(|fence| fence.restarts) {
+        evacuate::restart_all(state, host, now);
+    }
+}
+
+/// Takes a fence that can no longer be called off a step further.
+fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) {
+    let host = fence.host.clone();
+    if fence.restarts && fence.phase >= Phase::Raised {
+        evacuate::restart_all(state, &host, now);
+    }
+
+    let is_clean = is_back && !has_leftovers(&state.compute, &host);
+    let is_drained =
+        fence.addresses.as_ref().is_none_or(BTreeSet::is_empty) || now.since(fence.since) >= DRAIN;
+    match fence.phase {
+        Phase::Raised if is_clean => enter(state, fence, Phase::Draining, now),
+        Phase::Draining if is_clean && is_drained => enter(state, fence, Phase::Lifting, now),
+        _ => save(state, fence),
+    }
+}
+
+/// The job of a fence for one cluster.
+fn fence_job(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<JobSpec> {
+    let phase = match cluster {
+        // The last one, so that the host stays fenced while any blocklist has it.
+        None if fence.phase == Phase::Lifting && !fence.clusters.is_empty() => return None,
+        None => fence.phase,
+        Some(fsid) => match (fence.phase, fence.clusters.get(fsid)?.waiting.is_empty()) {
+            (Phase::Lifting, _) => Phase::Lifting,
+            (_, true) => Phase::Raised,
+            (_, false) => Phase::Raising,
+        },
+    };
+
+    let spec = match (phase, fence.addresses.clone()) {
+        (Phase::Suspected, Some(addresses)) => {
+            let is_members = |ip: IpAddr| addresses.contains(&ip);
+            let has_member =
+                state.members.members.iter().any(|m| is_members(m.api.ip()) || is_members(m.peer.ip()));
+            let spare_if_alive = has_member || !state.compute.is_fence_awaited(&fence.host);
+            FenceJob::Probe { addresses, spare_if_alive }
+        }
+        (Phase::Raising, Some(addresses)) => FenceJob::Raise(cluster.clone(), addresses),
+        (Phase::Raising, None) => {
+            return Some(JobSpec::Disks(DiskJob::Fence(disks(state, &fence.host, cluster))));
+        }
+        (Phase::Lifting, addresses) => FenceJob::Lift(cluster.clone(), addresses.unwrap_or_default()),
+        _ => return None,
+    };
+    Some(JobSpec::Fence(spec))
+}
+
+/// The disks in a cluster that only this host's guests may have open.
+fn disks(state: &State, host: &str, cluster: &ClusterId) -> Vec<Location> {
+    let is_held = |s: &Server| state.compute.holds.get(&s.id).is_some_and(|hold| hold.source == host);
+    let is_only_on_host = |s: &Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
+    let own = servers(&state.compute, host).filter(|s| is_held(s) || is_only_on_host(s));
+    own.flat_map(|s| tasks::unshared_disks(state, s)).filter(|at| at.cluster() == cluster).collect()
+}
+
+fn job_key(host: &str, cluster: &ClusterId) -> String {
+    format!("{JOB_PREFIX}{host}{}", cluster.as_ref().map(|fsid| format!("/{fsid}")).unwrap_or_default())
+}
+
+/// The host and the cluster of a fence's job.
+fn parse_job_key(key: &str) -> Option<(&str, ClusterId)> {
+    let rest = key.strip_prefix(JOB_PREFIX)?;
+    Some(rest.split_once('/').map_or((rest, None), |(host, fsid)| (host, Some(fsid.to_owned()))))
+}
+
+/// Adds the jobs of fences. One that changes with other records than its own follows at the next tick.
+pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
+    let fences = &state.compute.fences;
+    let specs_of = |host: &str| -> Vec<(String, Option<JobSpec>)> {
+        let clusters = state.storage().clusters.keys().cloned().map(Some).chain([None]);
+        clusters
+            .map(|c| (job_key(host, &c), fences.get(host).and_then(|f| fence_job(state, f, &c))))
+            .collect()
+    };
+
+    match update {
+        JobUpdate::All(jobs) => {
+            let specs = fences.iter().flat_map(|fence| specs_of(&fence.host));
+            jobs.extend(specs.filter_map(|(key, spec)| Some(Job { key, spec: spec? })));
+        }
+        JobUpdate::Only(specs) => {
+            let ended = changes.ended_jobs.iter().filter_map(|key| Some(parse_job_key(key)?.0));
+            specs.extend(changes.of::<Fence>().chain(ended).flat_map(specs_of));
+        }
+    }
+}
+
+/// Takes the result of a job for another cluster than the cloud's own.
+fn cluster_finished(state: &mut State, mut fence: Fence, fsid: String, outcome: &JobOutcome, now: Timestamp) {
+    let host = fence.host.clone();
+    if let JobOutcome::Failed { why, .. } = outcome {
+        let why = format!("in cluster {fsid}: {why}");
+        evacuate::explain_wait(state, &host, &why, now);
+        return save(state, Fence { last_error: Some(why), ..fence });
+    }
+
+    fence.last_error = None;
+    if fence.phase == Phase::Lifting {
+        fence.clusters.remove(&fsid);
+        return save(state, fence);
+    }
+
+    fence.clusters.insert(fsid, ClusterFence::default());
+    save(state, fence);
+    release(state, &host, now);
+}
+
+/// Takes the result of one of them.
+pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutcome) {
+    let Some((host, cluster)) = parse_job_key(&job.key) else { return };
+    let is_desired = |fence: &&Fence| fence_job(state, fence, &cluster).as_ref() == Some(&job.spec);
+    let Some(fence) = state.compute.fences.get(host).filter(is_desired).cloned() else { return };
+    if let Some(fsid) = cluster {
+        return cluster_finished(state, fence, fsid, outcome, now);
+    }
+
+    let is_awaited = state.compute.is_fence_awaited(&fence.host);
+    let is_forced = is_awaited && state.compute.hosts.get(&fence.host).is_some_and(|host| host.forced_down);
+    match (outcome, fence.phase) {
+        // The administrator vouches for the rest.
+        (JobOutcome::Failed { again: false, .. }, Phase::Suspected) if is_forced => {
+            raise(state, Fence { addresses: None, ..fence }, now);
+        }
+        (JobOutcome::Failed { why, .. }, _) => {
+            evacuate::explain_wait(state, &fence.host, why, now);
+            save(state, Fence { last_error: Some(why.clone()), ..fence });
+        }
+        (_, Phase::Suspected) if is_awaited => raise(state, fence, now),
+        (_, Phase::Suspected) => enter(state, fence, Phase::Unreachable, now),
+        (_, Phase::Raising) => raised(state, fence, now),
+        _ => {
+            state.compute.fences.remove(&fence.host);
+            state.compute.touch(&fence.host);
+            // Its servers need their ports at once.
+            if let Some(host) = state.compute.hosts.get(&fence.host).cloned() {
+                other_services::host_is(state, now, &host);
+            }
+        }
+    }
+}

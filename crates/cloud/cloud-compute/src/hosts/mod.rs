@@ -1,0 +1,15 @@
+//! Compute hosts.
+//!
+//! - `desired`: what a host should have. `agents`: what it reports. `logins`: its iSCSI logins.
+//! - `fence`: what happens to a host that fails.
+//! - `hypervisors`, `aggregates`: hosts as administrators see and group them.
+//! - `scheduler`: the host for a server. `aggregate_specs`: which aggregates a flavor asks for.
+
+pub mod agents;
+pub mod aggregate_specs;
+pub mod aggregates;
+pub mod desired;
+pub mod fence;
+pub mod hypervisors;
+pub mod logins;
+pub mod scheduler;

@@ -1,0 +1,13 @@
+//! loligo's own calls for operators and the steward.
+//!
+//! - `pages`, `steward`: what the operator's web pages and the steward need.
+//! - `level`: the format level. `metrics`: those of servers and hosts.
+//! - `tls`: the settings of TLS, and what agents need of them.
+
+pub mod level;
+pub mod metrics;
+mod pages;
+pub mod steward;
+pub mod tls;
+
+pub use pages::{admit, admit_backup, drain, images, remove_member};

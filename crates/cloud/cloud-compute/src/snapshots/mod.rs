@@ -1,0 +1,14 @@
+//! Copies of a server's disks, and the ways back to them.
+//!
+//! - `images`: images and backups of a server, in the image service.
+//! - `server_snapshots`: snapshots of all disks of a server, with rollback. `snapshot_steps`: how their tasks
+//!   go on. `snapshot_disks`: the disks in them.
+//! - `restores`: disks get their content back from a backup of the steward.
+
+mod images;
+pub mod restores;
+pub mod server_snapshots;
+pub mod snapshot_disks;
+pub mod snapshot_steps;
+
+pub use images::{create_backup, create_image, shelved_image};
