@@ -1,5 +1,6 @@
 //! The allocator of the daemons, and how each kind of daemon sets it. A program that links this has it.
 
+mod counted;
 mod recent;
 
 pub use recent::keep_recent_blocks;
@@ -7,7 +8,7 @@ use std::ffi::{c_int, c_long};
 
 /// Small writes allocate some hundred times on their way through three OSDs, and free on other threads.
 #[global_allocator]
-static ALLOCATOR: recent::Heap = recent::Heap;
+static ALLOCATOR: counted::Counted<recent::Heap> = counted::Counted(recent::Heap);
 
 /// `mi_option_purge_delay` in the `mimalloc.h` of mimalloc 3.
 const PURGE_DELAY: c_int = 15;
@@ -28,6 +29,12 @@ unsafe extern "C" {
 
 /// To be called first. What the environment says (`MIMALLOC_PURGE_DELAY`) stays.
 pub fn set_up() {
+    if std::env::var_os(counted::VARIABLE).is_some()
+        && let Err(e) = counted::start()
+    {
+        runtime::say::aside(&format!("{} has no effect: {e}", counted::VARIABLE));
+    }
+
     mi_option_set_default(PURGE_DELAY, KEEP_FREED_MS);
     // The delay is looked at only when memory is asked for or freed, so not by a daemon that has nothing to
     // do.
