@@ -1,8 +1,7 @@
 //! A seeded simulation of whole quorums: many members, one thread, every fault drawn from the seed. The
 //! properties are listed in `sim/check.rs`, the faults in `sim/world.rs`.
 //!
-//! `QUORUM_SEED=17 cargo test -p quorum --test sim -- one_seed --nocapture` replays a seed aloud;
-//! `QUORUM_SEEDS=5000` runs more of them.
+//! `LOLIGO_SEEDS=17 cargo test -p quorum --test sim many_seeds -- --nocapture` replays a seed aloud.
 
 #[path = "sim/check.rs"]
 mod check;
@@ -87,18 +86,10 @@ fn run_island(seed: u64, planted: Planted) -> Result<(), String> {
     })
 }
 
-fn env(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
-fn how_many() -> u64 {
-    env("QUORUM_SEEDS").unwrap_or(if cfg!(debug_assertions) { 100 } else { 1000 })
-}
-
 #[test]
 fn many_seeds_keep_one_history_and_come_back_to_life() {
-    let seeds = how_many();
-    let from = env("QUORUM_FROM").unwrap_or(0);
+    let sample = &testkit::seeds(0..10);
+    let seeds = sample.len() as u64;
     let mut total = Outcome::default();
     let mut broken = Vec::new();
     let threads = 2;
@@ -106,8 +97,8 @@ fn many_seeds_keep_one_history_and_come_back_to_life() {
         let workers: Vec<_> = (0..threads)
             .map(|k| {
                 s.spawn(move || {
-                    let mine = (from..from + seeds).filter(|n| n % threads == k);
-                    mine.map(|n| (n, run(n, Planted::None, false))).collect::<Vec<_>>()
+                    let mine = sample.iter().copied().filter(|n| n % threads == k);
+                    mine.map(|n| (n, run(n, Planted::None, testkit::is_replay()))).collect::<Vec<_>>()
                 })
             })
             .collect();
@@ -129,7 +120,7 @@ fn many_seeds_keep_one_history_and_come_back_to_life() {
 
     broken.sort();
     for (seed, e) in broken.iter().take(20) {
-        println!("QUORUM_SEED={seed}: {e}");
+        println!("LOLIGO_SEEDS={seed}: {e}");
     }
 
     println!(
@@ -139,13 +130,9 @@ fn many_seeds_keep_one_history_and_come_back_to_life() {
     assert!(broken.is_empty(), "{} of {seeds} seeds are broken", broken.len());
 
     // The run must have exercised what it is about.
-    assert!(total.follower_reads > 50 * seeds && total.installs > seeds / 10);
-}
-
-#[test]
-fn one_seed() {
-    if let Some(seed) = env("QUORUM_SEED") {
-        run(seed, Planted::None, true).unwrap();
+    if !testkit::is_replay() {
+        assert!(total.follower_reads > 50 * seeds);
+        assert!(total.installs > seeds / 10);
     }
 }
 
@@ -158,7 +145,7 @@ fn the_same_seed_gives_the_same_run() {
 
 #[test]
 fn islands_never_read_what_is_old() {
-    for seed in 0..how_many() {
+    for seed in testkit::seeds(0..10) {
         assert_eq!(run_island(seed, Planted::None), Ok(()), "island {seed}");
     }
 }

@@ -1,11 +1,45 @@
-//! What simulations and tests share: [`Agenda`], the events to come in the order of their time, and the
-//! [`stride`] of a sweep.
+//! What simulations and tests share: [`Agenda`], the events to come in the order of their time, the
+//! [`seeds`] of a random test, and the [`stride`] of a sweep.
 //!
 //! Ring 4, for tests only. The numbers that they draw come from `rng`. Worlds, networks and disks stay with
 //! the simulation that they belong to: `sim` has sessions that keep their order, `quorum` has packets that
 //! get lost and doubled, `pg` has no time at all.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+
+const SEEDS: &str = "LOLIGO_SEEDS";
+
+/// The seeds of a random test: its fixed `sample`, unless `LOLIGO_SEEDS` names others, as in `783` or
+/// `1000..2000`. A seed that has found a fault joins the sample.
+pub fn seeds(sample: impl IntoIterator<Item = u64>) -> Vec<u64> {
+    match chosen_seeds() {
+        Some(chosen) => chosen.collect(),
+        None => sample.into_iter().collect(),
+    }
+}
+
+/// Whether `LOLIGO_SEEDS` names a single seed. A simulation then prints its run.
+pub fn is_replay() -> bool {
+    chosen_seeds().is_some_and(|chosen| chosen.count() == 1)
+}
+
+fn chosen_seeds() -> Option<Range<u64>> {
+    let text = std::env::var(SEEDS).ok()?;
+    Some(parse_seeds(&text).unwrap_or_else(|| panic!("{SEEDS}={text} is neither SEED nor FIRST..END")))
+}
+
+fn parse_seeds(text: &str) -> Option<Range<u64>> {
+    let range = match text.split_once("..") {
+        Some((first, end)) => first.parse().ok()?..end.parse().ok()?,
+        None => {
+            let seed: u64 = text.parse().ok()?;
+            seed..seed.checked_add(1)?
+        }
+    };
+
+    (!range.is_empty()).then_some(range)
+}
 
 /// The step through a sweep of many seeds or cases: `sample`, or 1 with `LOLIGO_LONG=1`, which the long
 /// tier's job `sweeps` sets. A crate that calls this belongs in that job.
@@ -51,6 +85,15 @@ impl<E> Agenda<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn seeds_are_one_number_or_a_range_that_is_not_empty() {
+        assert_eq!(parse_seeds("783"), Some(783..784));
+        assert_eq!(parse_seeds("10..20"), Some(10..20));
+        for wrong in ["", "5..5", "9..3", "1..", "many"] {
+            assert_eq!(parse_seeds(wrong), None, "{wrong}");
+        }
+    }
 
     #[test]
     fn events_come_by_time_then_tie_then_age() {

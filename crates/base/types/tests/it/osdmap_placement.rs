@@ -1,8 +1,7 @@
 //! Placement and new maps against stock: up and acting sets as `osdmaptool --test-map-pgs-dump-all` printed
 //! them (golden), the same on random maps with the tool itself, and epoch 1 as `ceph-mon --mkfs` made it.
 //!
-//! With `LOLIGO_ORACLES=1` a missing tool is a failure. `LOLIGO_OSDMAPS` may name a directory with more
-//! `full.N`.
+//! `LOLIGO_OSDMAPS` may name a directory with more `full.N`.
 
 use bytes::Bytes;
 use denc::Features;
@@ -14,15 +13,6 @@ use types::{OsdId, OsdMap, OsdMapIncremental, PgId, PgPool, PoolId, Utime};
 
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/osdmap");
 const STOCK: Features = Features(types::features::PACIFIC);
-
-fn have_tool() -> bool {
-    let there = Command::new("osdmaptool").arg("--version").output().is_ok();
-    assert!(
-        there || std::env::var_os("LOLIGO_ORACLES").is_none(),
-        "LOLIGO_ORACLES is set, osdmaptool is missing"
-    );
-    there
-}
 
 fn load(path: &Path) -> OsdMap {
     denc::from_bytes_exact(&Bytes::from(std::fs::read(path).unwrap())).unwrap()
@@ -72,19 +62,12 @@ fn golden_placements_agree() {
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/osdmap-65.placement"))
             .unwrap();
     assert!(check_dump(&map, &dump, "full.65") >= 16);
-
-    let start = std::time::Instant::now();
-    for seed in 0..100_000 {
-        std::hint::black_box(map.pg_to_up_acting_osds(PgId::new(2, seed)));
-    }
-
-    println!("{} ns for a PG", start.elapsed().as_nanos() / 100_000);
 }
 
 #[test]
+#[ignore = "needs osdmaptool, and maps in LOLIGO_OSDMAPS"]
 fn stored_maps_place_as_osdmaptool_does() {
-    let Some(dir) = std::env::var_os("LOLIGO_OSDMAPS") else { return };
-    assert!(have_tool());
+    let dir = std::env::var_os("LOLIGO_OSDMAPS").expect("LOLIGO_OSDMAPS names the maps");
 
     let mut total = 0;
     for f in std::fs::read_dir(dir).unwrap().map(|f| f.unwrap()) {
@@ -168,11 +151,8 @@ fn random_map(seed: u64) -> OsdMap {
 }
 
 #[test]
-fn random_maps_place_as_osdmaptool_does() {
-    if !have_tool() {
-        return;
-    }
-
+#[ignore = "needs stock's osdmaptool"]
+fn oracle_random_maps_place_as_osdmaptool_does() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut total = 0;
     for seed in 0..40 {

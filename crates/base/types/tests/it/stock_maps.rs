@@ -81,7 +81,8 @@ fn garbage<T: Decode + Encode>(bytes: &Bytes) {
 }
 
 #[test]
-fn monmaptool_prints_the_map_that_we_built() {
+#[ignore = "needs stock's monmaptool"]
+fn oracle_monmaptool_prints_the_map_that_we_built() {
     use types::monmap::MonMap;
     use types::{AddrType, AddrVec, EntityAddr, Fsid, Utime};
 
@@ -97,11 +98,7 @@ fn monmaptool_prints_the_map_that_we_built() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, denc::to_bytes(&map, STOCK)).unwrap();
 
-    let run = std::process::Command::new("monmaptool").arg("--print").arg(file.path()).output();
-    let Ok(out) = run else {
-        assert!(std::env::var_os("LOLIGO_ORACLES").is_none(), "LOLIGO_ORACLES is set, monmaptool is missing");
-        return eprintln!("SKIPPED: monmaptool is not installed");
-    };
+    let out = std::process::Command::new("monmaptool").arg("--print").arg(file.path()).output().unwrap();
     let text = String::from_utf8_lossy(&out.stdout).into_owned();
 
     for line in [

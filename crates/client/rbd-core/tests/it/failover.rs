@@ -276,8 +276,7 @@ fn play(seed: u64) {
 
 #[test]
 fn no_order_of_failovers_loses_an_acknowledged_write() {
-    let seeds = std::env::var("LOLIGO_SEEDS").map_or(15, |count| count.parse().unwrap());
-    for seed in (0..seeds).step_by(testkit::stride(8)) {
+    for seed in testkit::seeds((0..15).step_by(testkit::stride(8))) {
         assert!(std::panic::catch_unwind(|| play(seed)).is_ok(), "seed {seed}");
     }
 }

@@ -255,13 +255,8 @@ async fn remove(pool: &Pool<FakeCluster>, name: &str) {
     directory::remove(pool, name, |_, _| ()).await.unwrap();
 }
 
-/// `MIGRATION_SEEDS`: it multiplies the runs. Without it, only some points of a crash are tried.
-fn long_form() -> Option<u64> {
-    std::env::var("MIGRATION_SEEDS").ok().map(|n| n.parse().unwrap())
-}
-
 fn for_seeds(count: u64, play: fn(u64)) {
-    for seed in 0..count * long_form().unwrap_or(1) {
+    for seed in testkit::seeds(0..count) {
         assert!(std::panic::catch_unwind(|| play(seed)).is_ok(), "seed {seed}");
     }
 }
@@ -339,7 +334,7 @@ fn crash_in(step: Step, seed: u64) {
         }
     });
 
-    for writes in (1..).step_by(if long_form().is_some() { 1 } else { 7 }) {
+    for writes in (1..).step_by(testkit::stride(7)) {
         let cluster = start.fork(1000 + u64::from(writes));
         if let Some(done) = cluster.run_for(writes, model.take(&cluster, step)) {
             done.unwrap();

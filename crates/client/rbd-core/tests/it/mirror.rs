@@ -255,8 +255,7 @@ fn play(seed: u64) {
 
 #[test]
 fn a_copy_follows_every_change_and_failover_wherever_its_daemon_dies() {
-    let seeds = std::env::var("LOLIGO_SEEDS").map_or(25, |count| count.parse().unwrap());
-    for seed in (0..seeds).step_by(testkit::stride(9)) {
+    for seed in testkit::seeds((0..25).step_by(testkit::stride(9))) {
         assert!(std::panic::catch_unwind(|| play(seed)).is_ok(), "seed {seed}");
     }
 }

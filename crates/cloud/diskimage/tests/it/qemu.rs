@@ -1,20 +1,10 @@
-//! Random images from QEMU's own tools: our disks are theirs, byte by byte. With `LOLIGO_ORACLES=1` missing
-//! tools are a failure.
+//! Random images from QEMU's own tools: our disks are theirs, byte by byte.
 
 use crate::common::{disk, upload};
 use diskimage::{Format, Part, Refusal, Writer};
 use rng::Rng;
 use std::path::Path;
 use std::process::Command;
-
-fn have_tool() -> bool {
-    let there = Command::new("qemu-img").arg("--version").output().is_ok();
-    assert!(
-        there || std::env::var_os("LOLIGO_ORACLES").is_none(),
-        "LOLIGO_ORACLES is set, qemu-img is missing"
-    );
-    there
-}
 
 fn name(format: Format) -> &'static str {
     if format == Format::Vhd { "vpc" } else { format.name() }
@@ -95,11 +85,8 @@ const KINDS: &[(Format, &str, bool)] = &[
 ];
 
 #[test]
-fn random_writes_give_the_disk_that_qemu_sees() {
-    if !have_tool() {
-        return;
-    }
-
+#[ignore = "needs stock's qemu-img"]
+fn oracle_random_writes_give_the_disk_that_qemu_sees() {
     let dir = tempfile::tempdir().unwrap();
     for (seed, (format, options, packs)) in KINDS.iter().enumerate() {
         let mut rng = Rng::new(seed as u64);
@@ -148,11 +135,8 @@ fn contents(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn converted_disks_come_back_whole() {
-    if !have_tool() {
-        return;
-    }
-
+#[ignore = "needs stock's qemu-img"]
+fn oracle_converted_disks_come_back_whole() {
     let dir = tempfile::tempdir().unwrap();
     let raw = dir.path().join("raw");
     let path = dir.path().join("image");
@@ -201,11 +185,8 @@ fn with_footer(path: &Path) {
 }
 
 #[test]
-fn qemu_reads_what_our_writer_writes() {
-    if !have_tool() {
-        return;
-    }
-
+#[ignore = "needs stock's qemu-img"]
+fn oracle_qemu_reads_what_our_writer_writes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("image");
     for seed in 0..5 {

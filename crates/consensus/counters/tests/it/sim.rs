@@ -3,8 +3,7 @@
 //! exactly with what they follow from. The properties are in `sim/client.rs` and `sim/derived.rs`, the faults
 //! in `sim/faults.rs`.
 //!
-//! `COUNTERS_SEED=17 cargo test -p counters --test it -- one_seed --nocapture` replays a seed aloud;
-//! `COUNTERS_SEEDS=5000` runs more of them.
+//! `LOLIGO_SEEDS=17 cargo test -p counters every_addition -- --nocapture` replays a seed aloud.
 
 mod client;
 mod derived;
@@ -34,23 +33,20 @@ fn run(seed: u64, forgets_answers: bool, verbose: bool) -> Result<Done, String> 
     Ok(Done { answers: w.judge.answers, repeated: w.judge.repeated, restored: w.restored })
 }
 
-fn env(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
 #[test]
 fn every_addition_is_made_once() {
-    let seeds = env("COUNTERS_SEEDS").unwrap_or(100);
+    let sample = testkit::seeds(0..5);
+    let seeds = sample.len() as u64;
     let mut total = Done::default();
     let mut broken = Vec::new();
-    for seed in 0..seeds {
-        match run(seed, false, false) {
+    for seed in sample {
+        match run(seed, false, testkit::is_replay()) {
             Ok(d) => {
                 total.answers += d.answers;
                 total.repeated += d.repeated;
                 total.restored += d.restored;
             }
-            Err(e) => broken.push(format!("COUNTERS_SEED={seed}: {e}")),
+            Err(e) => broken.push(format!("LOLIGO_SEEDS={seed}: {e}")),
         }
     }
 
@@ -58,13 +54,10 @@ fn every_addition_is_made_once() {
     assert!(broken.is_empty(), "{} of {seeds} seeds are broken:\n{}", broken.len(), broken.join("\n"));
 
     // The run must have exercised what it is about.
-    assert!(total.answers > 300 * seeds && total.repeated > 5 * seeds && total.restored > seeds, "{total:?}");
-}
-
-#[test]
-fn one_seed() {
-    if let Some(seed) = env("COUNTERS_SEED") {
-        run(seed, false, true).unwrap();
+    if !testkit::is_replay() {
+        assert!(total.answers > 300 * seeds, "{total:?}");
+        assert!(total.repeated > 5 * seeds, "{total:?}");
+        assert!(total.restored > seeds, "{total:?}");
     }
 }
 

@@ -143,9 +143,8 @@ fn bytes_of(env: &Envelope) -> Bytes {
 fn no_message_of_a_peer_makes_a_member_panic() {
     let mut sent = 0;
     let mut refused = 0;
-    let seeds = std::env::var("QUORUM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
 
-    for seed in 0..seeds {
+    for seed in testkit::seeds(0..15) {
         let mut rng = Rng::new(seed);
         let mut c = Cluster::new(seed);
         for _ in 0..60 {

@@ -226,7 +226,7 @@ fn run(seed: u64) {
 
 #[test]
 fn snapshots_keep_their_trees_and_their_data() {
-    for seed in 0..std::env::var("MDS_SEEDS").map_or(6, |count| count.parse().unwrap()) {
+    for seed in testkit::seeds(0..6) {
         println!("seed {seed}");
         run(seed);
     }

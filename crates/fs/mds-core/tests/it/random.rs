@@ -166,8 +166,7 @@ fn run(seed: u64) {
 
 #[test]
 fn nonsense_neither_crashes_the_rank_nor_stalls_others() {
-    let seeds = std::env::var("MDS_SEEDS").map_or(30, |count| count.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in testkit::seeds(0..30) {
         println!("seed {seed}");
         run(seed);
     }

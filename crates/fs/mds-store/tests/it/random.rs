@@ -236,10 +236,8 @@ impl Run {
 
 #[test]
 fn random_transactions_survive_crashes_at_any_point() {
-    let number = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let first = number("MDS_STORE_START").unwrap_or(0);
-    for seed in first..first + number("MDS_STORE_SEEDS").unwrap_or(6) {
-        println!("MDS_STORE_START={seed} MDS_STORE_SEEDS=1");
+    for seed in testkit::seeds(0..6) {
+        println!("seed {seed}");
         let mut run = Run::new(seed);
         run.run(400);
         run.remove_all();

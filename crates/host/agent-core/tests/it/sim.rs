@@ -7,8 +7,7 @@
 //!
 //! [`interruptions`] breaks long actions off.
 //!
-//! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one and prints its
-//! scenario.
+//! `LOLIGO_SEEDS=N` runs that seed, and prints its scenario.
 
 mod interruptions;
 
@@ -724,15 +723,13 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 
 #[test]
 fn whatever_fails_in_the_end_the_desired_state_is_reached() {
-    let number = |name| std::env::var(name).ok().map(|n| n.parse::<u64>().expect("a number"));
-    let one = number("CLOUD_SEED");
-    let start = one.or(number("CLOUD_START")).unwrap_or(1);
-    let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(5), |_| 1);
+    let seeds = testkit::seeds(1..3);
+    let count = seeds.len();
 
     let mut outcomes = Outcomes::new();
     let mut findings = Vec::new();
-    for seed in start..start + count {
-        match run(seed, one.is_some(), World::use_balancers) {
+    for seed in seeds {
+        match run(seed, testkit::is_replay(), World::use_balancers) {
             Ok(more) => more.into_iter().for_each(|(outcome, n)| *outcomes.entry(outcome).or_default() += n),
             Err(finding) if findings.len() < 10 => {
                 println!("{finding}");

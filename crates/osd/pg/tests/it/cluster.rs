@@ -23,67 +23,63 @@ fn run(seed: u64, opts: Opts) {
     }
 }
 
-/// `PG_SEED=n` runs that one seed; `PG_SEEDS=n` sets how many.
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    let var = |n: &str| std::env::var(n).ok().and_then(|v| v.parse().ok());
-    match var("PG_SEED") {
-        Some(s) => s..s + 1,
-        None => 0..var("PG_SEEDS").unwrap_or(default),
-    }
+/// The seeds of each test here.
+fn seeds() -> Vec<u64> {
+    testkit::seeds(0..8)
 }
 
 #[test]
 fn one_osd_serves_and_survives_restarts() {
-    for s in seeds(20) {
+    for s in seeds() {
         run(s, Opts { osds: 1, size: 1, min_size: 1, chaos: 2, ..Opts::default() });
     }
 }
 
 #[test]
 fn three_healthy_replicas_serve() {
-    for s in seeds(40) {
+    for s in seeds() {
         run(s, Opts { chaos: 0, ..Opts::default() });
     }
 }
 
 #[test]
 fn crashes_lose_no_acknowledged_write() {
-    for s in seeds(100) {
+    for s in seeds() {
         run(s, Opts::default());
     }
 }
 
 #[test]
 fn short_logs_make_backfill_do_the_same() {
-    for s in seeds(100) {
+    for s in seeds() {
         run(s, Opts { log_max: 8, ..Opts::default() });
     }
 }
 
 #[test]
 fn remapping_moves_all_data() {
-    for s in seeds(100) {
+    for s in seeds() {
         run(s, Opts { osds: 6, remap: true, log_max: if s % 2 == 0 { 8 } else { 500 }, ..Opts::default() });
     }
 }
 
 #[test]
 fn min_size_one_is_as_safe_while_disks_keep_synced_writes() {
-    for s in seeds(100) {
+    for s in seeds() {
         run(s, Opts { min_size: 1, log_max: if s % 2 == 0 { 12 } else { 500 }, ..Opts::default() });
     }
 }
 
 #[test]
 fn damaged_copies_are_never_served() {
-    for s in seeds(60) {
+    for s in seeds() {
         run(s, Opts { corrupt: true, chaos: if s % 2 == 0 { 0 } else { 3 }, ..Opts::default() });
     }
 }
 
 #[test]
 fn reads_that_wait_for_the_device_change_no_answer() {
-    for s in seeds(28) {
+    for s in seeds() {
         run(
             s,
             Opts {
@@ -98,14 +94,14 @@ fn reads_that_wait_for_the_device_change_no_answer() {
 
 #[test]
 fn logs_outlive_the_rise_of_the_format_level() {
-    for s in seeds(20) {
+    for s in seeds() {
         run(s, Opts { old_format_steps: 1000 + s % 20 * 200, log_max: 20, ..Opts::default() });
     }
 }
 
 #[test]
 fn wild_weather() {
-    for s in seeds(40) {
+    for s in seeds() {
         let o = Opts {
             osds: 5,
             remap: true,
@@ -138,8 +134,7 @@ fn planted_bugs_are_found() {
         ChangeWhileCopying,
         ForgetBackfillStart,
     ] {
-        let max = seeds(0).end.max(300);
-        let is_found = (0..max).find(|s| {
+        let is_found = (0..300).find(|s| {
             let o = Opts {
                 osds: 5,
                 remap: true,

@@ -6,7 +6,6 @@ use levels::StorageLevel;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use rng::Rng;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::rc::Rc;
 use store_core::simdev::SimDevice;
 use store_core::{IoDone, IoStep, Lane, ReadRequest, Store, StoreConfig};
@@ -355,13 +354,6 @@ pub fn small_config() -> StoreConfig {
         #[cfg(feature = "testing")]
         planted: None,
     }
-}
-
-/// Seeds of a test: as given, or `STORE_SEEDS=first..last` for a soak.
-pub fn seeds(usual: Range<u64>) -> Range<u64> {
-    let Ok(text) = std::env::var("STORE_SEEDS") else { return usual };
-    let (a, b) = text.split_once("..").expect("STORE_SEEDS=first..last");
-    a.parse().expect("first seed")..b.parse().expect("last seed")
 }
 
 /// A store on a simulated device, its batches run one step at a time.

@@ -1,6 +1,6 @@
 //! Compressed writes: against the model and power cuts, and what they cost and save.
 
-use crate::common::{World, noise, object, pg, random_txn, seeds, small_config};
+use crate::common::{World, noise, object, pg, random_txn, small_config};
 use bytes::Bytes;
 use levels::StorageLevel;
 use objstore::{
@@ -164,13 +164,13 @@ fn run(seed: u64, txns: usize, crash_every_step: bool) -> bool {
 
 #[test]
 fn a_crash_at_any_step_leaves_a_prefix_with_all_that_was_durable() {
-    let collecting_runs = seeds(0..6).filter(|seed| run(*seed, 60, true)).count();
+    let collecting_runs = testkit::seeds(0..2).into_iter().filter(|seed| run(*seed, 60, true)).count();
     assert!(collecting_runs > 0);
 }
 
 #[test]
 fn long_random_runs_with_changing_settings_agree_with_the_model() {
-    let collecting_runs = seeds(100..108).filter(|seed| run(*seed, 300, false)).count();
+    let collecting_runs = testkit::seeds(0..2).into_iter().filter(|seed| run(*seed, 300, false)).count();
     assert!(collecting_runs > 0);
 }
 

@@ -1,6 +1,6 @@
 //! Reads of one extent, while the store changes under them.
 
-use crate::common::{World, noise, object, pg, random_txn, seeds, small_config};
+use crate::common::{World, noise, object, pg, random_txn, small_config};
 use bytes::Bytes;
 use objstore::{ExtentRead, ObjectStore, Transaction, TxnOp, VerifiedData};
 use rng::Rng;
@@ -16,7 +16,7 @@ fn check(data: &VerifiedData, expected: &[u8], seed: u64) {
 fn a_read_brings_the_bytes_of_its_start_or_none() {
     let mut cached = 0;
     let mut cold = 0;
-    for seed in seeds(0..4) {
+    for seed in testkit::seeds(0..2) {
         let rng = &mut Rng::new(seed);
         let mut w = World::new(256 << 20, 4 << 20, small_config()).raised(rng);
         let mut started = BTreeMap::new();

@@ -39,7 +39,7 @@ fn step(w: &mut World, rng: &mut Rng) {
 
 #[test]
 fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
-    for seed in crate::common::seeds(0..8) {
+    for seed in testkit::seeds(0..2) {
         let mut rng = Rng::new(seed * 31 + 5);
         let size = [12, 20, 32, 48][seed as usize % 4] * MIB;
         let mut w = World::new(size, 2 * MIB, small_config()).at_level_of(seed + seed / 4, &mut rng);

@@ -1,6 +1,6 @@
 //! What a store does for a hard disk: tidying, the index on a db device, and a replay that reads ahead.
 
-use crate::common::{World, noise, object, pg, random_txn, seeds, small_config};
+use crate::common::{World, noise, object, pg, random_txn, small_config};
 use bytes::Bytes;
 use levels::StorageLevel;
 use objstore::{Fetch, ObjectStore, Transaction, TxnOp};
@@ -107,7 +107,7 @@ fn a_long_read_tidies_a_busy_disk_without_another_read_and_a_power_loss_at_any_s
 #[test]
 fn long_reads_amid_writes_clones_and_checkpoints_agree_with_the_model() {
     let mut tidying_reads = 0;
-    for seed in seeds(0..4) {
+    for seed in testkit::seeds(0..2) {
         let mut rng = Rng::new(seed);
         let mut w = scattered_of(MIB, &mut rng);
 

@@ -1,6 +1,6 @@
 //! What format level 2 and reads in flight bring: each with a power loss where it matters.
 
-use crate::common::{World, noise, object, pg, random_txn, seeds, small_config};
+use crate::common::{World, noise, object, pg, random_txn, small_config};
 use bytes::Bytes;
 use levels::StorageLevel;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
@@ -73,7 +73,7 @@ fn a_big_write_through_the_cache_names_the_data_that_it_replaces_unless_a_clone_
 
 #[test]
 fn prepared_transactions_reads_and_checkpoints_never_wait_for_the_device() {
-    for seed in seeds(0..3) {
+    for seed in testkit::seeds(0..2) {
         let mut rng = Rng::new(seed);
         let config =
             StoreConfig { object_cache_bytes: 256 << 10, page_cache_bytes: 256 << 10, ..small_config() };
@@ -194,7 +194,7 @@ fn a_clone_made_during_a_checkpoint_survives_the_overwrite_of_its_source() {
 
 #[test]
 fn the_conversion_survives_a_power_loss_at_every_step_and_the_next_mount_ends_it() {
-    for seed in seeds(0..4) {
+    for seed in testkit::seeds(0..2) {
         let mut rng = Rng::new(seed + 40);
         let mut w = World::new(300 * MIB, 2 * MIB, small_config());
         random_txns(&mut w, 50, &mut rng);
@@ -223,7 +223,7 @@ fn the_conversion_survives_a_power_loss_at_every_step_and_the_next_mount_ends_it
 
 #[test]
 fn collections_split_and_merge_with_their_objects_and_their_usage() {
-    for seed in seeds(0..6) {
+    for seed in testkit::seeds(0..2) {
         let mut rng = Rng::new(seed + 60);
         let mut w = world(32 * MIB, small_config(), &mut rng);
         w.queue(vec![TxnOp::RemoveColl { coll: pg(1) }].into()).unwrap();

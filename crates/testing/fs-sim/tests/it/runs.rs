@@ -11,7 +11,14 @@ fn a_seed_repeats_its_run() {
 }
 
 #[test]
-#[ignore = "the long tier's job sim-fs-planted"]
+fn a_file_system_keeps_its_promises_under_faults() {
+    for seed in testkit::seeds(2..6) {
+        assert_eq!(run(seed, &Options::default()).violation, None, "cargo xtask sim --fs --seed {seed}");
+    }
+}
+
+#[test]
+#[ignore = "the long tier's job planted/fs"]
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
         let options = Options { planted: Some(bug), ..Options::default() };

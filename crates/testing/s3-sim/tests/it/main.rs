@@ -1,4 +1,4 @@
-//! A whole gateway on the simulation's cluster, without faults.
+//! A whole gateway on the simulation's cluster, without faults; and a sample of its runs with them.
 
 mod deleted_projects;
 mod doors;
@@ -16,6 +16,7 @@ mod records;
 mod responses;
 mod rig;
 mod rights;
+mod runs;
 mod swift;
 mod webhook;
 mod websites;

@@ -35,9 +35,24 @@ fn a_healthy_cluster_serves() {
 }
 
 #[test]
+fn replicated_pools_serve_through_faults() {
+    for seed in testkit::seeds(1..3) {
+        assert_eq!(guard(seed, Options::default()).violation, None, "cargo xtask sim --seed {seed}");
+    }
+}
+
+#[test]
+fn faults_that_last_lose_nothing() {
+    for seed in testkit::seeds(1..3) {
+        let outcome = guard(seed, Options { cruel: true, ..Options::default() });
+        assert_eq!(outcome.violation, None, "cargo xtask sim --cruel --seed {seed}");
+    }
+}
+
+#[test]
 fn erasure_coded_pools_serve_through_faults() {
     // In the first, an OSD leads at another position while requests wait for it.
-    for seed in [1608, 1, 2].into_iter().step_by(testkit::stride(3)) {
+    for seed in testkit::seeds([1608, 1, 2].into_iter().step_by(testkit::stride(3))) {
         let o = guard(seed, Options { erasure: true, ..Options::default() });
         assert_eq!(o.violation, None, "seed {seed}");
         assert!(o.stats.objects_compared > 0 && o.stats.replica_reads == 0, "{:?}", o.stats);
@@ -67,7 +82,7 @@ fn acknowledging_before_the_journal_has_synced_is_found() {
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn recovery_without_its_reservation_and_a_leaked_reservation_are_found() {
     for (bug, symptom) in [
         (Inject::IgnoreReservations, "beyond osd_max_backfills"),
@@ -80,7 +95,7 @@ fn recovery_without_its_reservation_and_a_leaked_reservation_are_found() {
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn bugs_in_the_stores_references_and_space_map_are_found() {
     for bug in [Planted::OverwriteSharedUnit, Planted::StaleSpaceMap, Planted::LoseReferences] {
         let opts = Options { inject: Some(Inject::Store(bug)), ..Options::default() };
@@ -89,7 +104,7 @@ fn bugs_in_the_stores_references_and_space_map_are_found() {
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn a_fast_read_that_passes_a_waiting_write_is_found() {
     let opts = Options { inject: Some(Inject::FastReadPassesQueue), ..Options::default() };
     let (text, _) =
@@ -107,37 +122,37 @@ fn islands_find(bug: Inject) {
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn a_primary_that_serves_without_leases_is_found() {
     islands_find(Inject::ServeWithoutLease);
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn a_new_primary_that_does_not_wait_for_the_old_one_is_found() {
     islands_find(Inject::NoWaitForLeases);
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn a_replica_that_reads_without_leases_is_found() {
     islands_find(Inject::ReplicaWithoutLease);
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn a_new_primary_that_does_not_wait_for_old_replicas_is_found() {
     islands_find(Inject::NoWaitForReplicas);
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn a_replica_that_shows_what_others_lack_is_found() {
     islands_find(Inject::ReplicaShowsUncommitted);
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn rot_is_repaired_and_bugs_of_scrub_and_repair_are_found() {
     let only = Some(Kind::Rot);
     for bug in [Inject::ScrubIgnoresWrites, Inject::RepairSkipsMembers] {
@@ -151,7 +166,7 @@ fn rot_is_repaired_and_bugs_of_scrub_and_repair_are_found() {
 }
 
 #[test]
-#[ignore = "the long tier's job sim-planted"]
+#[ignore = "the long tier's job planted/osd"]
 fn futile_deletions_harm_no_full_cluster_unless_logs_ignore_space() {
     let healthy = Options { thin_image: true, healthy: true, ..Options::default() };
     let planted = Options { inject: Some(Inject::LogsIgnoreSpace), ..healthy.clone() };

@@ -113,12 +113,10 @@ fn there_and_back(seed: u64) {
     assert_equal(&lab, NEW, OLD, &mut ahead);
 }
 
-/// `SEEDS=5000` in the environment runs more.
 #[test]
 fn each_snapshot_reads_the_same_in_the_copy_and_after_the_way_back() {
-    let seeds = std::env::var("SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
     let fails = |seed: &u64| std::panic::catch_unwind(|| there_and_back(*seed)).is_err();
-    let failed: Vec<u64> = (0..seeds).filter(fails).collect();
+    let failed: Vec<u64> = testkit::seeds(0..SEEDS).into_iter().filter(fails).collect();
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
 }
 

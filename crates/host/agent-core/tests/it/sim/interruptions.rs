@@ -481,17 +481,10 @@ fn draw(seed: u64) -> ScenarioSpec {
     ScenarioSpec { seed, actions, steps, interruption, has_root_volume, has_faults: true }
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|n| n.parse().expect("a number"))
-}
-
 #[test]
 fn no_write_is_lost_when_actions_are_broken_off_among_faults() {
-    let one = number("CLOUD_SEED");
-    let start = one.or(number("CLOUD_START")).unwrap_or(1);
-    let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(2), |_| 1);
-    let findings =
-        (start..start + count).filter_map(|seed| run_scenario(draw(seed), one.is_some(), |_| {}).err());
+    let seeds = testkit::seeds(1..3).into_iter();
+    let findings = seeds.filter_map(|seed| run_scenario(draw(seed), testkit::is_replay(), |_| {}).err());
     let findings: Vec<_> = findings.take(10).collect();
     assert!(findings.is_empty(), "{}", findings.join("\n"));
 }

@@ -62,7 +62,7 @@ impl Sim {
 
 #[test]
 fn no_acknowledged_write_is_lost_with_m_disks_and_no_torn_stripe_is_left() {
-    for seed in crate::cluster::seeds(60) {
+    for seed in crate::cluster::seeds() {
         crate::cluster::run(seed, opts(seed));
     }
 }
@@ -70,7 +70,9 @@ fn no_acknowledged_write_is_lost_with_m_disks_and_no_torn_stripe_is_left() {
 #[test]
 fn reads_go_round_damaged_shards_and_wait_for_the_device() {
     // A write that only k shards get has none to spare.
-    for seed in crate::cluster::seeds(40).filter(|seed| [1, 2].contains(&(seed % 4)) && seed % 5 != 0) {
+    for seed in
+        crate::cluster::seeds().into_iter().filter(|seed| [1, 2].contains(&(seed % 4)) && seed % 5 != 0)
+    {
         crate::cluster::run(
             seed,
             Opts { corrupt: true, chaos: 3, miss_every: seed % 3, remap: false, ..opts(seed) },
@@ -78,7 +80,7 @@ fn reads_go_round_damaged_shards_and_wait_for_the_device() {
     }
 }
 
-/// `DeltaForgetsOldData` needs overwrites, which these clients do not make: the job `sim-delta` finds it.
+/// `DeltaForgetsOldData` needs overwrites, which these clients do not make: `cargo xtask sim` finds it.
 #[test]
 #[ignore = "the long tier runs it"]
 fn planted_bugs_of_shards_are_seen() {

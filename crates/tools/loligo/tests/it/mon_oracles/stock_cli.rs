@@ -1,9 +1,6 @@
-//! The stock `ceph` CLI (16.2) against this monitor, as an operator uses it. Needs the stock client programs
-//! installed; fails without.
+//! The stock `ceph` CLI (16.2) against this monitor, as an operator uses it.
 
-mod common;
-
-use common::{Cluster, ok, run};
+use super::{Cluster, ok, run};
 use std::path::Path;
 use std::process::Command;
 
@@ -112,7 +109,9 @@ fn map_decodes_with_stock(c: &Cluster, dir: &Path) {
     contains(&ok(Command::new("monmaptool").args(["--print", &file])), &["mon.a"]);
 }
 
-fn test(_: &[String]) {
+#[test]
+#[ignore = "needs stock's ceph and its tools"]
+fn an_operator_uses_stocks_command_line() {
     let mut c = Cluster::new();
     c.start();
 
@@ -124,8 +123,4 @@ fn test(_: &[String]) {
     changes_are_counted_in_the_log(&c);
     v1_only_bootstrap(&c);
     pools_survive_kill_9(&mut c);
-}
-
-fn main() {
-    common::main("stock_cli", test);
 }

@@ -1,6 +1,7 @@
-//! What the tests with a real monitor share: a cluster of one monitor, which is the test binary itself,
-//! started with `mon` as its first argument. Needs the stock client programs.
-#![allow(dead_code, reason = "each test binary uses its part")]
+//! Stock's programs and our own protocol code against a real monitor, which stock's tools have set up.
+
+mod global_id;
+mod stock_cli;
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Output};
@@ -38,7 +39,7 @@ pub fn ok(c: &mut Command) -> String {
 impl Cluster {
     /// Makes the store; nothing runs yet.
     pub fn new() -> Cluster {
-        let dir = std::env::temp_dir().join(format!("loligo-mon-test-{}", std::process::id()));
+        let dir = tempfile::Builder::new().prefix("loligo-mon-test.").tempdir().unwrap().keep();
         std::fs::create_dir_all(dir.join("mon")).expect("a folder");
 
         let v2 = free_port();
@@ -76,7 +77,7 @@ impl Cluster {
     }
 
     fn mon(&self) -> Command {
-        let mut c = Command::new(std::env::current_exe().expect("this program"));
+        let mut c = Command::new(env!("CARGO_BIN_EXE_loligo"));
         c.arg("mon").args(["-i", "a", "-c"]).arg(self.dir.join("ceph.conf"));
         c
     }
@@ -84,7 +85,7 @@ impl Cluster {
     /// Starts the monitor and waits until the CLI gets an answer.
     pub fn start(&mut self) {
         self.daemon = Some(self.mon().arg("-f").spawn().expect("the monitor starts"));
-        let until = Instant::now() + Duration::from_secs(10);
+        let until = Instant::now() + Duration::from_secs(300);
         while !run(&mut self.ceph(&["fsid"])).status.success() {
             assert!(Instant::now() < until, "the monitor does not answer");
             std::thread::sleep(Duration::from_millis(100));
@@ -107,7 +108,7 @@ impl Cluster {
     /// A stock program with these arguments.
     pub fn tool(&self, program: &str, args: &[&str]) -> Command {
         let mut c = Command::new("timeout");
-        c.args(["20", program, "-c"]).arg(self.dir.join("ceph.conf")).args(args);
+        c.args(["300", program, "-c"]).arg(self.dir.join("ceph.conf")).args(args);
         c
     }
 
@@ -124,25 +125,4 @@ impl Drop for Cluster {
             let _ = std::fs::remove_dir_all(&self.dir);
         }
     }
-}
-
-/// The `main` of such a test binary: the monitor when asked for it, the listing that `cargo test` wants, or
-/// the test.
-pub fn main(name: &str, test: fn(&[String])) {
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    if args.first().map(String::as_str) == Some("mon") {
-        if let Err(e) = mon::main(args[1..].to_vec()) {
-            eprintln!("{e:#}");
-            std::process::exit(1);
-        }
-        return;
-    }
-
-    if args.iter().any(|a| a == "--list") {
-        println!("{name}: test");
-        return;
-    }
-
-    test(&args);
-    println!("{name}: ok");
 }

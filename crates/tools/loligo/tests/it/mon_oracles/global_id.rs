@@ -1,17 +1,11 @@
 //! Who may go on under a global id (CVE-2021-20288), seen from the wire: a client logs in at a running
 //! monitor, over v2 and v1, and claims ids that it was not given or cannot prove; the stock client keeps its
 //! own over a restart of the monitor.
-//!
-//! `global_id against CONF` runs the same attempts on any cluster, so on stock monitors too (they need
-//! `auth_allow_insecure_global_id_reclaim = false`, which is how loligo always is; CONF's keyring must hold
-//! `client.admin`).
 
-mod common;
-
+use super::{Cluster, ok};
 use bytes::Bytes;
 use cephx::proto::{CephXAuthenticate, CephXTicketBlob};
 use cephx::{AuthName, CryptoKey, Env, Keyring, MonClientAuth, TicketStore};
-use common::{Cluster, ok};
 use denc::{Decoder, Encoder, Features};
 use messages::{MAuth, MAuthReply, Message, Payload};
 use msgr::auth::{AuthError, AuthRequest, ClientAuth, MODE_CRC, MODE_SECURE, ServerAuth, SessionKeys};
@@ -322,11 +316,13 @@ fn against(conf: &Path) {
     ceph(&["auth", "rm", "client.other"]);
 }
 
-fn test(args: &[String]) {
-    if let [mode, conf] = args
-        && mode == "against"
-    {
-        return against(Path::new(conf));
+/// If `LOLIGO_OTHER_CLUSTER` names a `ceph.conf`, it tries that cluster as `client.admin`. Stock's monitors
+/// need `auth_allow_insecure_global_id_reclaim = false`, which is how ours always are.
+#[test]
+#[ignore = "needs stock's ceph and its tools"]
+fn only_its_owner_goes_on_under_a_global_id() {
+    if let Some(conf) = std::env::var_os("LOLIGO_OTHER_CLUSTER") {
+        return against(Path::new(&conf));
     }
 
     let mut c = Cluster::new();
@@ -345,8 +341,4 @@ fn test(args: &[String]) {
             in_runtime(t.login(&t.store("client.admin"), Claim::This(*id, CephXTicketBlob::default())));
         assert_eq!(outcome, Err(EACCES), "an id from before the restart, no ticket: {}", t.addrs);
     }
-}
-
-fn main() {
-    common::main("global_id", test);
 }
