@@ -146,11 +146,6 @@ impl CommandRequest {
             _ => Vec::new(),
         }
     }
-
-    /// Pairs of texts for `command with` caps (`key=value` in stock's grammar).
-    pub fn caps_pairs(&self) -> Vec<(String, String)> {
-        self.map.iter().map(|(k, _)| (k.clone(), self.text(k))).collect()
-    }
 }
 
 #[cfg(test)]

@@ -27,18 +27,6 @@ fn mix(a: &mut u32, b: &mut u32, c: &mut u32) {
     line!(c, a, b, >> 15);
 }
 
-/// Hash of one word.
-pub fn hash32(a: u32) -> u32 {
-    let mut h = SEED ^ a;
-    let mut b = a;
-    let mut a = a;
-    let mut x = X;
-    let mut y = Y;
-    mix(&mut b, &mut x, &mut h);
-    mix(&mut y, &mut a, &mut h);
-    h
-}
-
 /// Hash of two words.
 #[inline]
 pub fn hash32_2(a: u32, b: u32) -> u32 {
@@ -88,28 +76,5 @@ pub fn hash32_4(a: u32, b: u32, c: u32, d: u32) -> u32 {
     mix(&mut y, &mut b, &mut h);
     mix(&mut c, &mut x, &mut h);
     mix(&mut y, &mut d, &mut h);
-    h
-}
-
-/// Hash of five words.
-pub fn hash32_5(a: u32, b: u32, c: u32, d: u32, e: u32) -> u32 {
-    let mut h = SEED ^ a ^ b ^ c ^ d ^ e;
-    let mut a = a;
-    let mut b = b;
-
-    let mut c = c;
-    let mut d = d;
-    let mut e = e;
-    let mut x = X;
-    let mut y = Y;
-    mix(&mut a, &mut b, &mut h);
-    mix(&mut c, &mut d, &mut h);
-
-    mix(&mut e, &mut x, &mut h);
-    mix(&mut y, &mut a, &mut h);
-    mix(&mut b, &mut x, &mut h);
-    mix(&mut y, &mut c, &mut h);
-    mix(&mut d, &mut x, &mut h);
-    mix(&mut y, &mut e, &mut h);
     h
 }

@@ -184,33 +184,6 @@ pub struct MgrMap {
     pub last_failure_osd_epoch: Epoch,
 }
 
-impl MgrMap {
-    /// A map with one active manager that listens at `addrs`, and with these modules turned on.
-    pub fn with_active(
-        epoch: Epoch,
-        gid: u64,
-        name: &str,
-        addrs: AddrVec,
-        now: Utime,
-        modules: &[&str],
-    ) -> MgrMap {
-        let module =
-            |name: &&str| ModuleInfo { name: (*name).to_owned(), can_run: true, ..ModuleInfo::default() };
-        MgrMap {
-            epoch,
-            active_gid: gid,
-            active_addrs: addrs,
-            available: true,
-            active_name: name.to_owned(),
-            active_change: now,
-            active_mgr_features: crate::features::SUPPORTED,
-            modules: modules.iter().map(|m| (*m).to_owned()).collect(),
-            available_modules: modules.iter().map(module).collect(),
-            ..MgrMap::default()
-        }
-    }
-}
-
 impl Encode for MgrMap {
     fn encode(&self, e: &mut Encoder) {
         if !e.has(crate::features::SERVER_NAUTILUS) {

@@ -76,11 +76,6 @@ impl Rados {
         self.pending.push_back((id, request));
     }
 
-    /// The number of requests that are not answered.
-    pub fn pending(&self) -> usize {
-        self.pending.len()
-    }
-
     /// Carries out the oldest request.
     pub fn complete_next(&mut self) -> Option<(AskId, Answer)> {
         let (id, request) = self.pending.pop_front()?;

@@ -212,11 +212,6 @@ impl MonCore {
         self.ids.give()
     }
 
-    /// True when few global ids are left: [`MonEvent::NeedGlobalIds`] asks for more.
-    pub fn wants_global_ids(&self) -> bool {
-        self.ids.refill_request().is_some()
-    }
-
     /// The central configuration's values for this monitor.
     pub fn central(&self) -> &BTreeMap<String, String> {
         &self.view.cfg.settings.central

@@ -125,11 +125,6 @@ impl TicketStore {
         need
     }
 
-    /// The next moment at which [`TicketStore::need`] will name something; `None` without tickets.
-    pub fn next_renewal(&self) -> Option<Utime> {
-        self.tickets.values().filter(|t| !t.expires.is_zero()).map(|t| t.renew_after).min()
-    }
-
     /// A daemon's rotating secrets, once fetched.
     pub fn rotating(&self) -> Option<&RotatingSecrets> {
         self.rotating.as_ref()

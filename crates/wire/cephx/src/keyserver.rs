@@ -267,14 +267,7 @@ impl KeyServerData {
         changed
     }
 
-    /// Only the rotating part, as stock stores it beside the database (`encode_rotating`).
-    pub fn encode_rotating(&self, e: &mut Encoder) {
-        e.u8(1);
-        e.u64(self.rotating_ver);
-        e.put(&self.rotating_secrets);
-    }
-
-    /// Reads what [`KeyServerData::encode_rotating`] wrote.
+    /// Reads the rotating part, which stock stores beside the database (`encode_rotating`).
     pub fn decode_rotating(&mut self, d: &mut Decoder<'_>) -> Result<(), DencError> {
         let _v = d.u8()?;
         self.rotating_ver = d.u64()?;

@@ -78,12 +78,6 @@ impl OsdXInfo {
     pub fn laggy_probability(&self) -> f32 {
         self.laggy_probability_raw as f32 / u32::MAX as f32
     }
-
-    /// Sets the laggy probability; values outside 0..1 are clamped to what the encoding can hold.
-    pub fn set_laggy_probability(&mut self, p: f32) {
-        // The cast saturates; stock would wrap at exactly 1.
-        self.laggy_probability_raw = (p * u32::MAX as f32) as u32;
-    }
 }
 
 impl Encode for OsdXInfo {

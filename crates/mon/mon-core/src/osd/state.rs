@@ -142,16 +142,6 @@ impl State {
         }
     }
 
-    /// PG counts by pool.
-    pub fn pool_pgs(&self) -> BTreeMap<PoolId, u32> {
-        self.map.pools.iter().map(|(id, p)| (*id, p.pg_num)).collect()
-    }
-
-    /// OSDs that are up.
-    pub fn up_osds(&self) -> BTreeSet<OsdId> {
-        self.map.osds().filter(|o| self.map.is_up(*o)).collect()
-    }
-
     /// A metadata field of an OSD.
     pub fn meta(&self, osd: OsdId, key: &str) -> Option<&str> {
         self.metadata.get(&osd.0.to_string())?.get(key).map(String::as_str)
