@@ -17,13 +17,14 @@ use cloud_core::{Cloud, Options};
 use cmdline::{ClusterDir, Output};
 use raft_group::store::{self, Held};
 use replica::{Batch, Machine, Stored};
+use runtime::output::OutputFile;
 use runtime::{System, say, write_secret};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -288,20 +289,13 @@ fn back_up(dir: &Path, file: &Path, output: Output) -> anyhow::Result<()> {
     let cannot = || format!("cannot write {}", file.display());
     ensure!(!file.exists() || file.is_file(), "{} is no regular file", file.display());
 
-    let unfinished = runtime::secret::unfinished(file);
-    let _ = fs::remove_file(&unfinished);
-    let mut to =
-        File::options().write(true).create_new(true).mode(0o600).open(&unfinished).with_context(cannot)?;
-    let copied = call(dir, &Operation::Backup).and_then(|(made, keys): (PathBuf, u64)| {
-        let mut from = File::open(&made)?;
-        fs::remove_file(&made)?;
-        std::io::copy(&mut from, &mut to).and_then(|_| to.sync_all()).with_context(cannot)?;
-        Ok(keys)
-    });
+    let mut to = OutputFile::staged(file, 0o600).with_context(cannot)?;
+    let (made, keys): (PathBuf, u64) = call(dir, &Operation::Backup)?;
+    let mut from = File::open(&made)?;
+    fs::remove_file(&made)?;
 
-    let keys = copied.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
-    fs::rename(&unfinished, file).with_context(cannot)?;
-    File::open(std::path::absolute(file)?.with_file_name("."))?.sync_all()?;
+    std::io::copy(&mut from, &mut to).with_context(cannot)?;
+    to.commit().with_context(cannot)?;
 
     let file = file.display().to_string();
     output.line(&format!("{file} holds {keys} records and the cloud's secret"))?;

@@ -10,9 +10,9 @@
 
 use anyhow::Context;
 use levels::Unsupported;
+use runtime::output::OutputFile;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 pub(crate) const FIRST_FILE: &str = "kv.redb";
@@ -93,21 +93,17 @@ impl Fence {
     fn write_marker(&self, level: u16) -> io::Result<()> {
         let first = self.dir.join(FIRST_FILE);
         let later = self.dir.join(LATER_FILE);
-        let folder = File::open(&self.dir)?;
         if self.level == levels::FIRST {
             // A raise that was cut short has left a link, or after a copy of the folder an outdated file.
             if later.exists() {
                 fs::remove_file(&later)?;
             }
             fs::hard_link(&first, &later)?;
-            folder.sync_all()?;
+            File::open(&self.dir)?.sync_all()?;
         }
 
-        let new = self.dir.join("marker.new");
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        let mut file = OutputFile::staged(&first, 0o600)?;
         file.write_all(&marker(level))?;
-        file.sync_all()?;
-        fs::rename(&new, &first)?;
-        folder.sync_all()
+        file.commit()
     }
 }

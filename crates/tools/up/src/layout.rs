@@ -4,15 +4,15 @@
 //! them.
 
 use anyhow::{Context, bail, ensure};
+use runtime::output::{OutputFile, unfinished};
 use std::fs;
+use std::io::Write;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// Folders of a cluster.
 const FOLDERS: [&str; 5] = ["mon", "osd", "run", "log", "crash"];
-/// The configuration while it is written.
-const CONF_NEW: &str = "ceph.conf.new";
 
 /// The process of the storage's web page. It is no daemon of the cluster: scripts and earlier releases count
 /// those, and take each pid file in `run` for one.
@@ -68,12 +68,12 @@ impl Layout {
                     self.admin_keyring(),
                     self.mon_keyring(),
                     self.monmap(),
-                    self.dir.join(CONF_NEW),
+                    unfinished(&self.conf()),
                     self.restore_state(),
                     self.pending(),
                 ]
                 .iter()
-                .any(|file| path == *file || path == runtime::secret::unfinished(file))
+                .any(|file| path == *file || path == unfinished(file))
             };
 
             if !ours {
@@ -249,12 +249,11 @@ impl Layout {
         Ok(())
     }
 
-    /// Writes `ceph.conf` whole or not at all.
+    /// Writes `ceph.conf` whole and durably, or not at all.
     pub fn write_conf(&self, text: &str) -> anyhow::Result<()> {
-        let tmp = self.dir.join(CONF_NEW);
-        fs::write(&tmp, text)?;
-        fs::rename(tmp, self.conf())?;
-        Ok(())
+        let mut file = OutputFile::staged(&self.conf(), 0o666)?;
+        file.write_all(text.as_bytes())?;
+        Ok(file.commit()?)
     }
 
     /// The address that [`Layout::conf_text`] has given the daemons.

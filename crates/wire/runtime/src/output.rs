@@ -1,11 +1,12 @@
-//! [`OutputFile`]: the file that a command writes its result to.
+//! [`OutputFile`]: the file that a command writes its result to, or that replaces one of our own.
 //!
 //! Last night's export is often the only one. So a file that has content is not opened for writing over:
 //! the result goes into a new file beside it, which takes its name when the result is whole.
 
 use crate::System;
+use anyhow::Context;
 use std::fs::{self, File, Metadata};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -55,9 +56,19 @@ impl OutputFile {
     pub fn private(target: PathBuf) -> io::Result<OutputFile> {
         // A process in another container, or on another host, may have the same id and folder.
         let name = format!(".loligo-partial-{}-{:016x}", std::process::id(), System::random_u64());
-        let partial = target.with_file_name(name);
+        OutputFile::replacing(target.with_file_name(name), target, 0o600)
+    }
 
-        let file = File::options().write(true).create_new(true).mode(0o600).open(&partial)?;
+    /// A new file with `mode`, less the umask, for a `target` that has one writer at a time. Its name is
+    /// [`unfinished`], so that the next write clears away what a crash has left.
+    pub fn staged(target: &Path, mode: u32) -> io::Result<OutputFile> {
+        let partial = unfinished(target);
+        let _ = fs::remove_file(&partial);
+        OutputFile::replacing(partial, target.to_owned(), mode)
+    }
+
+    fn replacing(partial: PathBuf, target: PathBuf, mode: u32) -> io::Result<OutputFile> {
+        let file = File::options().write(true).create_new(true).mode(mode).open(&partial)?;
         Ok(OutputFile { writer: BufWriter::new(file), replacement: Some(Replacement { partial, target }) })
     }
 
@@ -87,29 +98,60 @@ impl OutputFile {
         self.file().sync_all()?;
         match fs::rename(partial, target) {
             // A file that is mounted by itself, as in containers, keeps its name.
-            Err(e) if e.kind() == io::ErrorKind::ResourceBusy => {
+            Err(e) if e.kind() == ErrorKind::ResourceBusy => {
                 fs::copy(partial, target)?;
                 File::options().write(true).open(target)?.sync_all()
             }
             Err(e) => Err(e),
-            Ok(()) => sync_folder_of(target, self.file()),
+            Ok(()) => match sync_folder_of(target) {
+                // The user may not read the folder, or its file system syncs no folders.
+                Err(e) if matches!(e.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) => {
+                    self.file().sync_all()
+                }
+                synced => synced,
+            },
         }
+    }
+
+    /// Like [`OutputFile::finish`], but fails where that settles for less than a rename and a synced folder.
+    pub fn commit(mut self) -> io::Result<()> {
+        self.writer.flush()?;
+        self.file().sync_all()?;
+        let Some(Replacement { partial, target }) = &self.replacement else { return Ok(()) };
+
+        fs::rename(partial, target)?;
+        let target = target.clone();
+        // The partial file's name is free for the next writer, so `drop` must leave it alone.
+        self.replacement = None;
+        sync_folder_of(&target)
     }
 }
 
-/// Makes the name `path` of `file` durable.
-fn sync_folder_of(path: &Path, file: &File) -> io::Result<()> {
-    match File::open(path.parent().unwrap_or(path)).and_then(|folder| folder.sync_all()) {
-        // The user may not read the folder, or its file system syncs no folders.
-        Err(e) if matches!(e.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidInput) => {
-            file.sync_all()
-        }
-        synced => synced,
-    }
+/// The name that an [`OutputFile::staged`] has while it is written.
+pub fn unfinished(path: &Path) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(".new");
+    name.into()
+}
+
+/// Writes a file that only its owner may read. An older file stays until the new one is whole and durable.
+pub fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
+    let write = || {
+        let mut file = OutputFile::staged(path, 0o600)?;
+        file.write_all(text.as_bytes())?;
+        file.commit()
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Makes the name `path` durable.
+fn sync_folder_of(path: &Path) -> io::Result<()> {
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
 }
 
 fn is_not_replaceable(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
+    matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)
 }
 
 impl Write for OutputFile {
@@ -171,6 +213,19 @@ mod tests {
 
         second.finish().unwrap();
         assert_eq!(fs::read_to_string(&volumes).unwrap(), "all volumes");
+    }
+
+    #[test]
+    fn a_secret_replaces_a_readable_file_and_what_a_crash_has_left() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("keyring");
+        fs::write(&path, "old").unwrap();
+        fs::write(unfinished(&path), "half").unwrap();
+
+        write_secret(&path, "new").unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "new");
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o600);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
     }
 
     #[test]

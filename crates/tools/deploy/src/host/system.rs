@@ -2,6 +2,7 @@
 
 use crate::wire::{self, Level, Reply};
 use anyhow::{Context, bail, ensure};
+use runtime::output::OutputFile;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, lchown};
@@ -146,14 +147,14 @@ pub fn put(path: &str, text: &str, mode: u32, user: &str) -> anyhow::Result<()> 
     let folder = Path::new(path).parent().context("a file lies in a folder")?;
     let write = || -> io::Result<()> {
         fs::create_dir_all(folder)?;
-        let mut file = NamedTempFile::new_in(folder)?;
+        let mut file = OutputFile::private(path.into())?;
         file.write_all(text.as_bytes())?;
-        fchown(file.as_file(), Some(uid), Some(gid))?;
-        file.as_file().set_permissions(Permissions::from_mode(mode))?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
+        fchown(file.file(), Some(uid), Some(gid))?;
+        file.file().set_permissions(Permissions::from_mode(mode))?;
+        file.commit()?;
+
         // The folder may be new, too.
-        folder.ancestors().take(3).try_for_each(|f| File::open(f)?.sync_all())
+        folder.ancestors().skip(1).take(2).try_for_each(|f| File::open(f)?.sync_all())
     };
     write().with_context(|| format!("cannot write {path}"))
 }

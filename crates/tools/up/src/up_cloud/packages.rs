@@ -66,7 +66,7 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
 /// Unpacks a package's files into a new folder. Nothing is installed. The name is asked for at each try,
 /// since new lists may give another.
 pub fn unpack(name: impl Fn() -> anyhow::Result<String>, to: &Path) -> anyhow::Result<()> {
-    let work = runtime::secret::unfinished(to);
+    let work = runtime::output::unfinished(to);
     let _ = fs::remove_dir_all(&work);
     fs::create_dir_all(&work)?;
     with_lists(|| run(apt_get("download").arg(name()?).current_dir(&work)))

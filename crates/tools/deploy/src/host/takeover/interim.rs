@@ -9,10 +9,10 @@ use crate::package::{self, INSTALLED, THIS_PROGRAM};
 use anyhow::Context;
 use deploy_core::Daemon;
 use deploy_core::facts::Package;
+use runtime::output::OutputFile;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use tempfile::NamedTempFile;
 
 const UNITS: &str = "/etc/systemd/system";
 /// A host without Ceph's packages has none of their targets.
@@ -21,12 +21,10 @@ const HEADING: &str = "# Written by `loligo takeover`, which removes it when it 
 
 pub fn equip(conf: &str) -> anyhow::Result<()> {
     if !system::is_same_file(INSTALLED, THIS_PROGRAM) {
-        let mut copy = NamedTempFile::new_in("/usr/bin")?;
+        let mut copy = OutputFile::private(INSTALLED.into())?;
         std::io::copy(&mut File::open(THIS_PROGRAM)?, &mut copy)?;
-        copy.as_file().set_permissions(Permissions::from_mode(0o755))?;
-        copy.as_file().sync_all()?;
-        copy.persist(INSTALLED)?;
-        File::open("/usr/bin")?.sync_all()?;
+        copy.file().set_permissions(Permissions::from_mode(0o755))?;
+        copy.commit()?;
     }
 
     for path in ["/usr/lib/sysusers.d/loligo.conf", "/usr/lib/tmpfiles.d/loligo.conf"] {
