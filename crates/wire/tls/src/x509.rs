@@ -2,13 +2,7 @@
 
 use std::net::IpAddr;
 use time::OffsetDateTime;
-use yasna::tags::TAG_UTCTIME;
-use yasna::{ASN1Result, BERReader, Tag, parse_der};
-
-const COMMON_NAME: &[u64] = &[2, 5, 4, 3];
-const SUBJECT_ALT_NAME: &[u64] = &[2, 5, 29, 17];
-const EXTENDED_KEY_USAGE: &[u64] = &[2, 5, 29, 37];
-const SERVER_AUTH: &[u64] = &[1, 3, 6, 1, 5, 5, 7, 3, 1];
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Error};
 
 /// Fields of an X.509 certificate (RFC 5280, 4.1). Names and the key are left in DER.
 #[derive(Debug)]
@@ -27,93 +21,44 @@ pub struct Fields {
 }
 
 impl Fields {
-    pub fn parse(der: &[u8]) -> ASN1Result<Fields> {
-        parse_der(der, |r| {
-            r.read_sequence(|r| {
-                let fields = signed_part(r.next())?;
-                let _algorithm = r.next().read_der()?;
-                let _signature = r.next().read_der()?;
-                Ok(fields)
-            })
+    pub fn parse(der: &[u8]) -> Result<Fields, X509Error> {
+        let (rest, certificate) = X509Certificate::from_der(der)?;
+        if !rest.is_empty() {
+            return Err(X509Error::InvalidCertificate);
+        }
+
+        let mut names = Vec::new();
+        if let Some(extension) = certificate.subject_alternative_name()? {
+            names.extend(extension.value.general_names.iter().filter_map(host_name));
+        }
+
+        let common_name = certificate.subject().iter_common_name().next();
+        let common_name = common_name.map(|name| String::from_utf8_lossy(name.as_slice()).into_owned());
+        let usage = certificate.extended_key_usage()?;
+
+        Ok(Fields {
+            issuer: certificate.issuer().as_raw().to_vec(),
+            subject: certificate.subject().as_raw().to_vec(),
+            common_name: common_name.unwrap_or_default(),
+            not_before: certificate.validity().not_before.to_datetime(),
+            not_after: certificate.validity().not_after.to_datetime(),
+            public_key: certificate.public_key().raw.to_vec(),
+            names,
+            is_for_servers: usage.is_none_or(|usage| usage.value.server_auth),
         })
     }
+}
 
-    fn read_extension(&mut self, r: BERReader<'_, '_>) -> ASN1Result<()> {
-        let (id, value) = r.read_sequence(|r| {
-            let id = r.next().read_oid()?;
-            let _critical = r.read_optional(|r| r.read_bool())?;
-            Ok((id, r.next().read_bytes()?))
-        })?;
-
-        match id.components().as_slice() {
-            SUBJECT_ALT_NAME => {
-                let names = parse_der(&value, |r| r.collect_sequence_of(|r| r.read_tagged_der()))?;
-                self.names = names.iter().filter_map(|n| alternative_name(n.tag(), n.value())).collect();
-            }
-            EXTENDED_KEY_USAGE => {
-                let usages = parse_der(&value, |r| r.collect_sequence_of(|r| r.read_oid()))?;
-                self.is_for_servers = usages.iter().any(|usage| usage.components() == SERVER_AUTH);
-            }
-            _ => {}
+fn host_name(name: &GeneralName<'_>) -> Option<String> {
+    match *name {
+        GeneralName::DNSName(name) if name.bytes().all(|b| b.is_ascii_graphic()) => Some(name.to_owned()),
+        GeneralName::IPAddress(bytes) => {
+            let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+            let address = v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()?;
+            Some(address.to_string())
         }
-
-        Ok(())
+        _ => None,
     }
-}
-
-fn signed_part(r: BERReader<'_, '_>) -> ASN1Result<Fields> {
-    r.read_sequence(|r| {
-        let _version = r.read_optional(|r| r.read_tagged(Tag::context(0), |r| r.read_u8()))?;
-        let _serial = r.next().read_der()?;
-        let _algorithm = r.next().read_der()?;
-        let issuer = r.next().read_der()?;
-
-        let (not_before, not_after) = r.next().read_sequence(|r| Ok((time(r.next())?, time(r.next())?)))?;
-        let subject = r.next().read_der()?;
-        let public_key = r.next().read_der()?;
-        let mut fields = Fields {
-            issuer,
-            common_name: common_name(&subject).unwrap_or_default(),
-            subject,
-            not_before,
-            not_after,
-            public_key,
-            names: Vec::new(),
-            is_for_servers: true,
-        };
-
-        while let Some(rest) = r.read_optional(|r| r.read_tagged_der())? {
-            if rest.tag() == Tag::context(3) {
-                parse_der(rest.value(), |r| r.read_sequence_of(|r| fields.read_extension(r)))?;
-            }
-        }
-
-        Ok(fields)
-    })
-}
-
-fn time(r: BERReader<'_, '_>) -> ASN1Result<OffsetDateTime> {
-    Ok(match r.lookahead_tag()? {
-        TAG_UTCTIME => *r.read_utctime()?.datetime(),
-        _ => *r.read_generalized_time()?.datetime(),
-    })
-}
-
-fn common_name(name: &[u8]) -> Option<String> {
-    let attribute =
-        |r: BERReader<'_, '_>| r.read_sequence(|r| Ok((r.next().read_oid()?, r.next().read_tagged_der()?)));
-    let parts = parse_der(name, |r| r.collect_sequence_of(|r| r.collect_set_of(attribute))).ok()?;
-    let (_, value) = parts.into_iter().flatten().find(|(id, _)| id.components() == COMMON_NAME)?;
-    Some(String::from_utf8_lossy(value.value()).into_owned())
-}
-
-fn alternative_name(tag: Tag, value: &[u8]) -> Option<String> {
-    if tag == Tag::context(2) {
-        return value.iter().all(u8::is_ascii_graphic).then(|| String::from_utf8_lossy(value).into_owned());
-    }
-    let v4 = <[u8; 4]>::try_from(value).map(IpAddr::from);
-    let address = v4.or_else(|_| <[u8; 16]>::try_from(value).map(IpAddr::from)).ok()?;
-    (tag == Tag::context(7)).then(|| address.to_string())
 }
 
 /// The fuzz target: no certificate makes the reader panic.
