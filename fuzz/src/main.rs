@@ -21,6 +21,7 @@ mod rebuild;
 mod samples;
 mod targets;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use mutate::mutate;
 use rng::Rng;
 use std::collections::BTreeSet;
@@ -118,24 +119,18 @@ fn minimised(target: &Target, mut input: Vec<u8>) -> Vec<u8> {
     input
 }
 
-fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u8> =
-        text.trim().bytes().map(|b| char::from(b).to_digit(16).map(|d| d as u8)).collect::<Option<_>>()?;
-    digits.len().is_multiple_of(2).then(|| digits.chunks(2).map(|p| p[0] << 4 | p[1]).collect())
-}
-
 fn report(target: &Target, input: &[u8], what: &str, dir: &Path) {
     let name = format!("{}-{:08x}.hex", target.name, crc32c::crc32c(input));
     let path = dir.join(name);
-    let written = fs::write(&path, to_hex(input) + "\n");
+    let written = fs::write(&path, HEXLOWER.encode(input) + "\n");
     println!("FOUND in {}: {what}", target.name);
     match written {
         Ok(()) => println!("replay: cargo xtask fuzz {} --replay {}", target.name, path.display()),
-        Err(e) => println!("(the input could not be written to {}: {e})\n{}", path.display(), to_hex(input)),
+        Err(e) => println!(
+            "(the input could not be written to {}: {e})\n{}",
+            path.display(),
+            HEXLOWER.encode(input)
+        ),
     }
 }
 
@@ -263,7 +258,7 @@ fn replay(target: &Target, path: &str) -> bool {
             let len = bytes.get(..4).map_or(0, |l| u32::from_le_bytes([l[0], l[1], l[2], l[3]])) as usize;
             bytes.get(4..4 + len).map(<[u8]>::to_vec)
         }
-        Ok(bytes) => from_hex(&String::from_utf8_lossy(&bytes)),
+        Ok(bytes) => HEXLOWER_PERMISSIVE.decode(bytes.trim_ascii()).ok(),
         Err(e) => {
             println!("{path}: {e}");
             return false;
@@ -351,12 +346,5 @@ mod tests {
 
         let all: BTreeSet<u64> = (0..1 << 20).map(roughly).collect();
         assert!(all.len() < 256 + 12 * 16 + 1, "{}", all.len());
-    }
-
-    #[test]
-    fn hex_comes_back() {
-        assert_eq!(from_hex(&to_hex(&[0, 0xab, 255])), Some(vec![0, 0xab, 255]));
-        assert_eq!(from_hex("abc"), None);
-        assert_eq!(from_hex("zz"), None);
     }
 }

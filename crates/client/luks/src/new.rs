@@ -6,6 +6,7 @@ use crate::kdf::{Cost, Hash, Kdf};
 use crate::sectors::Sectors;
 use crate::split::{STRIPES, split};
 use crate::{v1, v2};
+use types::Fsid;
 use zeroize::Zeroizing;
 
 /// Areas of slots begin at multiples of this.
@@ -35,10 +36,7 @@ pub struct Work {
 fn uuid(random: &mut dyn FnMut(&mut [u8])) -> String {
     let mut b = [0; 16];
     random(&mut b);
-    b[6] = b[6] & 0x0f | 0x40;
-    b[8] = b[8] & 0x3f | 0x80;
-    let hex: String = b.iter().map(|b| format!("{b:02x}")).collect();
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+    Fsid::from_random(b).to_string()
 }
 
 impl New {

@@ -10,6 +10,7 @@ use cloud_state::balancer::{Balancer, FilesBy, Listener, Pool, Resource, Tables,
 use cloud_state::table::Row;
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, State, Work, WorkResult};
+use data_encoding::HEXLOWER;
 use hostnet_core::balancer::settings::{Pem, SecretRef};
 use http_core::Fault;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,8 +48,7 @@ pub fn copy(
     purpose: Purpose,
 ) -> Result<SecretRef, Halt> {
     let Converted { pem, validity } = read(ctx, state, &reference, purpose)?;
-    let name: String =
-        mac(b"file", &[pem.as_bytes()])[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+    let name = HEXLOWER.encode(&mac(b"file", &[pem.as_bytes()])[..16]);
     let file = TlsFile { balancer: balancer.to_owned(), name: name.clone(), pem: Pem(pem), validity };
     state.balancer.files.put(file);
     Ok(SecretRef { reference, file: name })

@@ -4,6 +4,7 @@ use cloud_api::compute::servers::{Link, Relation};
 use cloud_state::compute::{QueryStatus, Server};
 use cloud_state::feed::Topic;
 use cloud_state::{Ctx, Halt, State};
+use data_encoding::HEXLOWER;
 use host_state::QuestionKind;
 use http_core::Fault;
 use serde_json::Value;
@@ -39,7 +40,7 @@ pub fn check_lock(ctx: &Ctx<'_>, s: &Server) -> Result<(), Fault> {
 /// Tells users which of their servers share a host, and nothing else about it.
 pub fn host_id(project: &str, host: Option<&str>) -> String {
     let Some(host) = host else { return String::new() };
-    Sha224::digest(format!("{project}{host}")).iter().map(|b| format!("{b:02x}")).collect()
+    HEXLOWER.encode(&Sha224::digest(format!("{project}{host}")))
 }
 
 /// The URL of a resource.

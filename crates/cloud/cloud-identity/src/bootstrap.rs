@@ -8,6 +8,7 @@ use cloud_state::identity::{
     Region, Role, Tables, Trust, TrustsBy, User, micros,
 };
 use cloud_state::vault::mac;
+use data_encoding::HEXLOWER;
 use serde_json::json;
 use types::Utime;
 
@@ -26,7 +27,7 @@ pub struct BootstrapOptions {
 }
 
 fn id(random: &[u8; 32], what: &str) -> String {
-    mac(random, &[what.as_bytes()])[..16].iter().map(|b| format!("{b:02x}")).collect()
+    HEXLOWER.encode(&mac(random, &[what.as_bytes()])[..16])
 }
 
 fn project(id: String, name: &str, domain: Option<&str>, description: &str) -> Project {

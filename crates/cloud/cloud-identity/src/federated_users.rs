@@ -10,6 +10,7 @@
 use cloud_state::identity::{
     FEDERATED, FederatedId, GroupsBy, Membership, ProjectsBy, Provider, Tables, User, UsersBy,
 };
+use data_encoding::HEXLOWER;
 use http_core::Fault;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -65,7 +66,7 @@ pub fn texts(claim: &Value) -> impl Iterator<Item = &str> {
 }
 
 fn hashed_id(provider: &Provider, subject: &str) -> String {
-    format!("{:x}", Sha256::digest(json!([provider.issuer, subject]).to_string()))
+    HEXLOWER.encode(&Sha256::digest(json!([provider.issuer, subject]).to_string()))
 }
 
 /// Keystone stores a `unique_id` as Python's `urllib.parse.quote` returns it.

@@ -8,6 +8,7 @@ use cloud_api::identity::credentials::{
 use cloud_api::{Created, Json, NoContent, Success};
 use cloud_state::identity::{AssignmentTarget, Tables, UserCredential, UserCredentialsBy};
 use cloud_state::{Ctx, Halt, State};
+use data_encoding::HEXLOWER;
 use http_core::Fault;
 use levels::CloudLevel;
 use sha2::{Digest, Sha256};
@@ -19,7 +20,7 @@ const CREDENTIALS_MAX: usize = 100;
 
 /// The id of the credential that has this access key, as in Keystone.
 pub fn ec2_id(access: &str) -> String {
-    format!("{:x}", Sha256::digest(access))
+    HEXLOWER.encode(&Sha256::digest(access))
 }
 
 /// The access key and the secret key of a credential of the type `ec2`.

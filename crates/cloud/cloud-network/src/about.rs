@@ -1,6 +1,5 @@
 //! The service about itself: versions, extensions, hosts.
 
-use crate::ids::uuid;
 use crate::input::fault;
 use crate::lists::{self, Listing, Shown};
 use crate::standard;
@@ -8,7 +7,7 @@ use cloud_api::network::{Resource, about as api};
 use cloud_api::{Link, Relation, Success};
 use cloud_state::network::Host;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, uuid_of};
 use http_core::time;
 
 fn links(ctx: &Ctx<'_>, path: &str) -> Vec<Link> {
@@ -213,7 +212,7 @@ pub fn extension(ctx: &Ctx<'_>, _: &State) -> Shown<api::Extension> {
 fn shown_agent(h: &Host) -> api::Agent {
     let since = format!("{:.19}", time::plain(standard::time(h.since)).replace('T', " "));
     api::Agent {
-        id: uuid(&mac(b"network agent", &[h.name.as_bytes()])),
+        id: uuid_of(&mac(b"network agent", &[h.name.as_bytes()])),
         agent_type: "Loligo agent".to_owned(),
         binary: "loligo-agent".to_owned(),
         topic: "N/A".to_owned(),

@@ -1,6 +1,5 @@
 //! The rules that new security groups get. A change leaves the existing groups alone.
 
-use crate::ids::uuid;
 use crate::input::{fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::rule_match;
@@ -9,7 +8,7 @@ use cloud_api::network::{Create, Resource, groups as api};
 use cloud_api::{Json, NoContent};
 use cloud_state::network::{DefaultRule, DefaultRules, Group, GroupRule, Meta, Tables};
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, uuid_of};
 use http_core::Fault;
 use levels::CloudLevel;
 use types::Utime;
@@ -22,7 +21,7 @@ const BUILT_IN: [(&str, bool, bool); 4] =
     [("out 4", false, false), ("out 6", false, true), ("in 4", true, false), ("in 6", true, true)];
 
 fn built_in_id(name: &str) -> String {
-    uuid(&mac(b"default security group rule", &[name.as_bytes()]))
+    uuid_of(&mac(b"default security group rule", &[name.as_bytes()]))
 }
 
 fn current(all: &Tables) -> Vec<DefaultRule> {

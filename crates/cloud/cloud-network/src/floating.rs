@@ -1,7 +1,6 @@
 //! Floating addresses: an address of an external network that leads to a port behind a router.
 
 use crate::addresses::is_taken;
-use crate::ids::uuid;
 use crate::input::{self, bad_of, fault};
 use crate::lists::{self, Listing, Shown};
 use crate::ports::{self, IpOwner, IpRequest, allocate};
@@ -202,7 +201,7 @@ pub fn create(
     create_all(body, |new| {
         let requested = new.floating_ip_address;
         visibility.only_admin("create_floatingip", &[("floating_ip_address", requested.is_some())])?;
-        let id = uuid(&ctx.random());
+        let id = ctx.new_uuid();
         let dns_name = new.dns_name.as_deref().unwrap_or_default();
         set_name(ctx, state, &id, dns_name, new.dns_domain.as_deref().unwrap_or_default())?;
 

@@ -3,7 +3,6 @@
 //! A project's group `default` is there from the beginning: everybody sees it, and the first change that
 //! needs it stores it. Its ids come from the project's, so it is the same before and after.
 
-use crate::ids::uuid;
 use crate::input::{self, fault};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard, time};
@@ -15,14 +14,14 @@ use cloud_route::Deferred;
 use cloud_state::compute::Server;
 use cloud_state::network::{Group, GroupRule, GroupsBy, Meta, Port, PortsBy, RulesBy, Tables};
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, uuid_of};
 use http_core::Fault;
 use levels::CloudLevel;
 use types::Utime;
 
 /// The group `default` of a project, with its rules.
 fn default_of(all: &Tables, project: &str, now: Utime) -> (Group, Vec<GroupRule>) {
-    let id = |what: &str| uuid(&mac(b"default security group", &[project.as_bytes(), what.as_bytes()]));
+    let id = |what: &str| uuid_of(&mac(b"default security group", &[project.as_bytes(), what.as_bytes()]));
     let group = Group {
         id: id("group"),
         project: project.to_owned(),
@@ -177,13 +176,13 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewGroup>) -> 
 
         let stateful = settings.stateful != Some(false);
         let meta = Meta::new(ctx.now, "");
-        let mut group = Group { id: uuid(&ctx.random()), project, name: String::new(), stateful, meta };
+        let mut group = Group { id: ctx.new_uuid(), project, name: String::new(), stateful, meta };
         rename(settings.naming, &mut group.name, &mut group.meta);
         if group.name == "default" {
             return Err(no_default());
         }
 
-        let rules = default_rules::for_group(all, &group, ctx.now, |_| uuid(&ctx.random()));
+        let rules = default_rules::for_group(all, &group, ctx.now, |_| ctx.new_uuid());
         quotas::check(all, &group.project, "security_group", 1)?;
         quotas::check(all, &group.project, "security_group_rule", rules.len() as i64)?;
         rules.into_iter().for_each(|rule| all.rules.put(rule));

@@ -6,7 +6,7 @@
 //!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `trunks`, `segment_ranges`,
 //!   `default_rules`, `about`: a file for each kind of resource. `segments`, `subports`, `dns`,
 //!   `port_attributes`: parts of networks and ports. `dependents`: what a change must not undo.
-//! - `input`, `lists`, `standard`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule
+//! - `input`, `lists`, `standard`, `addresses`: what they share. `rule_match`: the packets that a rule
 //!   of a group matches. `sharing`: what RBAC policies allow. `network_deletion`: what goes with a network.
 //! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`]. `parts`: the same in
@@ -31,7 +31,6 @@ mod filters;
 mod floating;
 mod forwarding;
 mod groups;
-mod ids;
 pub mod input;
 mod lists;
 mod lookups;

@@ -1,6 +1,5 @@
 //! Networks.
 
-use crate::ids::uuid;
 use crate::input::{self, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
@@ -167,7 +166,7 @@ pub fn create_one(
 
     let wire = segments::allocate(ctx, state, &project, &segment)?;
     let mut n = Network {
-        id: uuid(&ctx.random()),
+        id: ctx.new_uuid(),
         name: String::new(),
         up: true,
         shared: false,

@@ -1,7 +1,6 @@
 //! Subnet pools and address scopes.
 
 use crate::addresses::{self, overlap};
-use crate::ids::uuid;
 use crate::input::{self, bad, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
@@ -177,7 +176,7 @@ pub fn create(
         input::required("prefixes", new.settings.prefixes.as_ref())?;
 
         let mut p = Pool {
-            id: uuid(&ctx.random()),
+            id: ctx.new_uuid(),
             project,
             name: String::new(),
             prefixes: Vec::new(),
@@ -342,7 +341,7 @@ pub fn create_scope(
 
         let project = input::project(ctx, &new.owner)?;
         let name = new.settings.name.unwrap_or_default();
-        let scope = Scope { id: uuid(&ctx.random()), project, name, version, shared };
+        let scope = Scope { id: ctx.new_uuid(), project, name, version, shared };
         let rendered = scope_json(&scope);
         state.network.scopes.put(scope);
         Ok(rendered)

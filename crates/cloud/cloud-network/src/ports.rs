@@ -1,7 +1,6 @@
 //! Ports. [`allocate`] gives them their addresses; routers, floating addresses and servers have ports, too.
 
 use crate::addresses::{self, is_taken};
-use crate::ids::uuid;
 use crate::input::{self, cleared, fault, forbidden, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
@@ -316,7 +315,7 @@ pub fn new(ctx: &Ctx<'_>, all: &Tables, project: &str, network: &str, owner: &st
     }
 
     Port {
-        id: uuid(&ctx.random()),
+        id: ctx.new_uuid(),
         project: project.to_owned(),
         network: network.to_owned(),
         name: String::new(),

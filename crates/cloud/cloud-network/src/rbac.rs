@@ -3,7 +3,6 @@
 //! The fields `shared` and `router:external` mean a policy for all projects. Where none is stored, it is
 //! derived from the field, so resources of format level 1 have theirs.
 
-use crate::ids::uuid;
 use crate::input::{self, fault, forbidden, invalid};
 use crate::lists;
 use crate::quotas;
@@ -14,7 +13,7 @@ use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
 use cloud_state::network::{ALL_PROJECTS, Access, NetworksBy, ObjectType, QosBy, RbacBy, RbacPolicy, Tables};
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, uuid_of};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -28,7 +27,7 @@ fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
 
         // One that has got another target is stored under its id.
         let id =
-            |n: usize| uuid(&mac(b"rbac policy", &[object.as_bytes(), &[access as u8], &n.to_le_bytes()]));
+            |n: usize| uuid_of(&mac(b"rbac policy", &[object.as_bytes(), &[access as u8], &n.to_le_bytes()]));
         let id = (0..=all.rbac.len()).map(id).find(|id| all.rbac.get(id).is_none()).unwrap_or_default();
         let project = project.clone();
         let object = object.clone();

@@ -2,7 +2,6 @@
 
 use crate::addresses::overlap;
 use crate::dependents::{self, check_extra_routes, floating_targets};
-use crate::ids::uuid;
 use crate::input::{self, bad_of, cleared, fault};
 use crate::lists::{self, Listing, Shown};
 use crate::ports::{self, IpOwner, IpRequest, allocate};
@@ -193,7 +192,7 @@ pub fn create_one(
     quotas::check(all, &project, "router", 1)?;
 
     let mut r = Router {
-        id: uuid(&ctx.random()),
+        id: ctx.new_uuid(),
         project,
         name: String::new(),
         up: true,

@@ -3,7 +3,6 @@
 //! The checks and the test for duplicates are Neutron's. Values are kept as they were sent, because a client
 //! that reads back something else replaces the rule at each run.
 
-use crate::ids::uuid;
 use crate::input::{absent, fault};
 use cloud_api::network::groups as api;
 use cloud_api::network::qos::Direction;
@@ -186,7 +185,7 @@ pub fn read(ctx: &Ctx<'_>, new: api::RuleSettings) -> Result<GroupRule, Fault> {
         return Err(fault(400, "SecurityGroupMultipleRemoteEntites", message));
     }
 
-    let base = blank(uuid(&ctx.random()), new.direction == Direction::Ingress, is_v6, ctx.now);
+    let base = blank(ctx.new_uuid(), new.direction == Direction::Ingress, is_v6, ctx.now);
     let remote = new.remote_group_id;
     let description = Some(new.description.unwrap_or_default());
     Ok(GroupRule { protocol, min, max, prefix, remote, description, ..base })

@@ -1,7 +1,6 @@
 //! Subnets.
 
 use crate::addresses::{self, bounds, overlap};
-use crate::ids::uuid;
 use crate::input::{self, bad, cleared, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
@@ -309,7 +308,7 @@ pub fn create_one(
     }
 
     let mut s = Subnet {
-        id: uuid(&ctx.random()),
+        id: ctx.new_uuid(),
         project,
         network,
         name: String::new(),

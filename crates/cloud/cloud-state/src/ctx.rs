@@ -9,7 +9,7 @@ use crate::work::{Work, WorkResult};
 use http_core::{Answer, Fault, Microversion, Params, Request};
 use serde_json::{Value, json};
 use std::cell::Cell;
-use types::Utime;
+use types::{Fsid, Utime};
 
 /// Why a handler did not come to an answer.
 #[derive(Debug)]
@@ -59,17 +59,12 @@ pub struct Ctx<'a> {
     pub flow: Cell<Option<Flow>>,
 }
 
-fn id_of(random: &[u8; 32]) -> String {
-    let mut id: String = random[..16].iter().map(|b| format!("{b:02x}")).collect();
-    id.replace_range(12..13, "4");
-    id.replace_range(16..17, "8");
-    id
-}
-
 /// A UUID of random bytes.
 pub fn uuid_of(random: &[u8; 32]) -> String {
-    let id = id_of(random);
-    [&id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..]].join("-")
+    let mut bytes: [u8; 16] = std::array::from_fn(|n| random[n]);
+    // The variant's digit is always 8. Some ids are derived, and every release must arrive at the same ones.
+    bytes[8] &= 0x0f;
+    Fsid::from_random(bytes).to_string()
 }
 
 impl Ctx<'_> {
@@ -87,7 +82,7 @@ impl Ctx<'_> {
 
     /// A new id: 32 digits, as identity, projects and users have.
     pub fn new_id(&self) -> String {
-        id_of(&self.random())
+        self.new_uuid().replace('-', "")
     }
 
     /// A new id with dashes, as all other services have them.

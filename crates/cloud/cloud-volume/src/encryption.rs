@@ -17,6 +17,7 @@ use cloud_api::volume::volumes::VolumeEncryption;
 use cloud_api::{Accepted, Json, Render, Success};
 use cloud_state::volume::{EncryptionSpec, Tables, Volume, VolumeKey, VolumeType};
 use cloud_state::{Ctx, Halt, State, Timestamp};
+use data_encoding::HEXLOWER;
 use host_state::source::Credential;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -72,10 +73,7 @@ pub fn key_for(
     volume_type: &VolumeType,
     source: Option<Option<VolumeKey>>,
 ) -> Result<Option<VolumeKey>, Fault> {
-    let new = || VolumeKey {
-        id: ctx.new_uuid(),
-        passphrase: Credential(ctx.random().iter().map(|byte| format!("{byte:02x}")).collect()),
-    };
+    let new = || VolumeKey { id: ctx.new_uuid(), passphrase: Credential(HEXLOWER.encode(&ctx.random())) };
 
     match (is_encrypted(all, volume_type)?, source) {
         (is_encrypted, None) => Ok(is_encrypted.then(new)),

@@ -15,6 +15,7 @@ use cloud_state::volume::{
     Attachment, Export, ExportsBy, Grant, Holder, Status, Tables, Task, Volume, VolumeJob, target_name,
 };
 use cloud_state::{Ctx, Halt};
+use data_encoding::HEXLOWER;
 use host_state::source::{Credential, DiskSource, IscsiSource};
 use http_core::{Fault, Fields};
 use serde_json::{Value, json};
@@ -86,7 +87,7 @@ fn give(
         _ => {}
     }
 
-    let seed = Credential(ctx.random().iter().map(|byte| format!("{byte:02x}")).collect());
+    let seed = Credential(HEXLOWER.encode(&ctx.random()));
     change(all, volume, |grants| drop(grants.insert(key.to_owned(), Grant { seed, read_only, holder })));
     Ok(())
 }

@@ -6,6 +6,7 @@ use crate::quotas::check;
 use cloud_state::list::Candidates;
 use cloud_state::volume::{Snapshot, SnapshotsBy, Status, Transfer, TransfersBy, Volume};
 use cloud_state::{Ctx, Reply, State};
+use data_encoding::HEXLOWER;
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
 use subtle::ConstantTimeEq;
@@ -87,7 +88,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     drop(snapshots);
     crate::move_status::check_idle(state, &v.id)?;
-    let key: String = ctx.random().iter().map(|b| format!("{b:02x}")).take(KEY_LEN / 2).collect();
+    let key = HEXLOWER.encode(&ctx.random()[..KEY_LEN / 2]);
     let transfer = Transfer {
         id: ctx.new_uuid(),
         volume: v.id.clone(),

@@ -12,6 +12,7 @@ use cloud_state::volume::{GroupsBy, Metadata, Tables, TypesBy, VolumeType, Volum
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
+use types::Fsid;
 
 /// The type of volumes whose user names none.
 const DEFAULT: &str = "__DEFAULT__";
@@ -45,9 +46,9 @@ fn view(ctx: &Ctx<'_>, volume_type: &VolumeType) -> api::VolumeType {
 
 /// The types of a new cloud.
 pub fn begin(all: &mut Tables, now: Timestamp, random: &[u8; 32]) {
-    let id: String = mac(random, &[b"volume type"])[..16].iter().map(|b| format!("{b:02x}")).collect();
+    let digest = mac(random, &[b"volume type"]);
     all.types.put(VolumeType {
-        id: [&id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..]].join("-"),
+        id: Fsid(std::array::from_fn(|n| digest[n])).to_string(),
         name: DEFAULT.into(),
         description: Some("Default Volume Type".into()),
         is_public: true,

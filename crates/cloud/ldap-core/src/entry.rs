@@ -1,6 +1,7 @@
 //! [`Entry`]: one result of a search.
 
 use std::collections::BTreeMap;
+use uuid::Uuid;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
@@ -16,9 +17,7 @@ pub(crate) fn decoded(value: &[u8]) -> Option<String> {
         return Some(text.to_owned());
     }
 
-    let guid: &[u8; 16] = value.try_into().ok()?;
-    let fields: [&[usize]; 5] = [&[3, 2, 1, 0], &[5, 4], &[7, 6], &[8, 9], &[10, 11, 12, 13, 14, 15]];
-    Some(fields.map(|field| String::from_iter(field.iter().map(|at| format!("{:02x}", guid[*at])))).join("-"))
+    Some(Uuid::from_bytes_le(value.try_into().ok()?).to_string())
 }
 
 impl Entry {

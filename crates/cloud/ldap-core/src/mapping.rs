@@ -4,6 +4,7 @@ use crate::entry::{Entry, decoded};
 use crate::server::{Error, NO_SUCH_OBJECT, Scope, Search, Server};
 use crate::settings::{Enabled, Members, Nesting, Settings, Tree};
 use crate::syntax;
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -148,7 +149,7 @@ impl Settings {
         let name = entry.text(&tree.name).filter(is_name).ok_or_else(|| lacks(&tree.name))?;
 
         let id = match self.has_hashed_ids {
-            true => format!("{:x}", Sha256::digest([self.domain.as_str(), entity_type, &local_id].concat())),
+            true => HEXLOWER.encode(&Sha256::digest([self.domain.as_str(), entity_type, &local_id].concat())),
             false if is_usable_id(&local_id) => local_id,
             false => return Err(lacks(&tree.id)),
         };

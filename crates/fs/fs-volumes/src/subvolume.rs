@@ -8,6 +8,7 @@ use crate::failure::{FsResult, Result, fail};
 use crate::ini::Ini;
 use crate::names::{LEGACY, SubvolumeId};
 use crate::volume::Volume;
+use data_encoding::HEXLOWER;
 use fs_client::{Mount, Node, WhenFull};
 use md5::{Digest, Md5};
 use types::Errno;
@@ -140,7 +141,7 @@ pub(crate) fn allowing(found: Option<Subvolume>, id: &SubvolumeId, operation: &s
 
 /// The file in [`LEGACY`] with a legacy subvolume's state.
 pub(crate) fn legacy_file(id: &SubvolumeId) -> String {
-    format!("{:x}.meta", Md5::digest(id.path()))
+    format!("{}.meta", HEXLOWER.encode(&Md5::digest(id.path())))
 }
 
 fn parse(bytes: Option<Vec<u8>>) -> Option<Ini> {

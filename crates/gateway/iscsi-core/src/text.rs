@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use data_encoding::HEXLOWER;
 use std::fmt::{Display, Write};
 
 /// The most text of one request, and the most data of a PDU during a login.
@@ -57,7 +58,7 @@ pub fn binary(value: &str) -> Option<Vec<u8>> {
 
 /// A binary value in hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold("0x".to_owned(), |text, byte| text + &format!("{byte:02x}"))
+    format!("0x{}", HEXLOWER.encode(bytes))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use crate::checksum;
 use crate::error::{Code, Error, Result};
 use bytes::Bytes;
 use core::net::IpAddr;
+use data_encoding::HEXLOWER;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use s3_store::LocalFuture;
 use std::ops::Deref;
@@ -180,6 +181,5 @@ pub(crate) fn check_key(key: &str) -> Result<()> {
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+    HEXLOWER.encode(bytes)
 }

@@ -65,9 +65,7 @@ impl<'a> Cluster<'a> {
     pub(crate) fn new_id(&self) -> String {
         let mut b = [0; 16];
         (self.random)(&mut b);
-        b[6] = b[6] & 0x0f | 0x40;
-        b[8] = b[8] & 0x3f | 0x80;
-        Fsid(b).to_string()
+        Fsid::from_random(b).to_string()
     }
 
     /// A value of the key store, if it is JSON of this type.

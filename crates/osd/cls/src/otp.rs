@@ -7,6 +7,7 @@
 use crate::rbd::util::bytes_of;
 use crate::{Class, ClsContext, ClsError, Method};
 use bytes::Bytes;
+use data_encoding::HEXLOWER_PERMISSIVE;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use hmac::{Hmac, Mac};
 use sha1::Sha1;
@@ -197,9 +198,7 @@ fn parse_seed(seed: &[u8], kind: u8) -> Option<Bytes> {
     }
 
     let text = seed.split(|c| *c == 0).next().unwrap_or_default();
-    let digit = |c: &u8| char::from(*c).to_digit(16).map(|v| v as u8);
-    let pairs = text.chunks(2).map(|p| Some(digit(&p[0])? << 4 | digit(p.get(1)?)?));
-    pairs.collect::<Option<Vec<u8>>>().map(Bytes::from)
+    HEXLOWER_PERMISSIVE.decode(text).ok().map(Bytes::from)
 }
 
 /// Base32 as people write it: spaces, small letters, padding left out. Blocks with padding may be followed by

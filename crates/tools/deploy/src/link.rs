@@ -4,6 +4,7 @@ use crate::client_lib;
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::report::Report;
 use crate::wire::{self, Reply, Request};
+use data_encoding::HEXLOWER;
 use deploy_core::spec::CLIENT_LIB;
 use deploy_core::{Failure, Target};
 use sha2::{Digest, Sha256};
@@ -36,9 +37,9 @@ fn own_library() -> Option<PathBuf> {
 fn fetch(file: &Path, installed: &str, request: &str, fd: u8, variable: &str) -> io::Result<String> {
     let mut hash = Sha256::new();
     let bytes = io::copy(&mut File::open(file)?, &mut hash)?;
-    let sum = hash.finalize();
+    let sum = HEXLOWER.encode(&hash.finalize());
     Ok(format!(
-        r#"if ! echo "{sum:x}  {installed}" | sha256sum -c --status 2>/dev/null; then
+        r#"if ! echo "{sum}  {installed}" | sha256sum -c --status 2>/dev/null; then
         f=$(mktemp -p /var/lib); chmod 700 $f; exec {fd}<$f 4>$f; rm $f
         echo {request}; head -c {bytes} >&4; exec 4>&-; {variable}=/proc/self/fd/{fd}; fi"#
     ))

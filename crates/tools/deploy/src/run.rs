@@ -12,6 +12,7 @@ use cephx::{AuthName, KeyType, Keyring};
 use clap::{CommandFactory, Parser};
 use cloud_client::Openrc;
 use cmdline::Output;
+use data_encoding::HEXLOWER;
 use deploy_core::conf::Conf;
 use deploy_core::{Failure, Plan, Planner, Stage, Target, World, facts, files};
 use runtime::say;
@@ -287,7 +288,7 @@ fn execute(plan: &Plan, fleet: &mut Fleet, folder: &Folder, report: &Report) -> 
             Stage::NewBackupKey(file) => {
                 let mut key = [0; 32];
                 runtime::System::random(&mut key);
-                folder.store(file, &(key.map(|byte| format!("{byte:02x}")).concat() + "\n"))?;
+                folder.store(file, &(HEXLOWER.encode(&key) + "\n"))?;
             }
             Stage::Delete(file) => std::fs::remove_file(file).with_context(|| file.clone())?,
             Stage::Forget(host) => folder.note_host(host, None)?,

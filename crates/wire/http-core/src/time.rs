@@ -1,8 +1,11 @@
 //! Times as OpenStack's services write them (`2026-12-22T16:40:00.000000Z`, always UTC), and in all forms of
 //! ISO 8601 that they read.
 
+use jiff::civil::Date;
 use std::ops::RangeInclusive;
 use types::Utime;
+
+const EPOCH: Date = Date::constant(1970, 1, 1);
 
 /// With microseconds and `Z`.
 pub fn zulu(t: Utime) -> String {
@@ -17,15 +20,6 @@ pub fn plain(t: Utime) -> String {
         // (So early that `Utime` prints seconds alone.)
         None => format!("1970-01-01T00:00:{:02}.{:06}", t.sec.min(59), t.nsec / 1000),
     }
-}
-
-/// Days since 1970-01-01; the months of a year count from March, so that a leap day is the last.
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let of_era = year.rem_euclid(400);
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
 }
 
 /// The rest of a time's text.
@@ -63,8 +57,9 @@ impl<'a> Cursor<'a> {
         let year = self.number(4..=4)?;
         let month = self.part('-', 1)?;
         let day = self.part('-', 1)?;
-        let next_month = if month == 12 { days(year + 1, 1, 1) } else { days(year, month + 1, 1) };
-        Some(days(year, month, day)).filter(|at| (1..=12).contains(&month) && day >= 1 && *at < next_month)
+
+        let date = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
+        Some(date.duration_since(EPOCH).as_hours() / 24)
     }
 
     /// Seconds since midnight UTC, and nanoseconds.

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use tls::{Acceptor, PLAIN_REFUSED};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
+use types::Fsid;
 
 /// Longest head of a request. A token has some 250 bytes.
 const HEAD_BYTES_MAX: usize = 64 << 10;
@@ -205,7 +206,7 @@ async fn request(api: &Api, peer: &Peer, r: &Parts, body: Body) -> Result<(Reque
 
     let (id, random_bytes) = random.split_at(16);
     let request = Request {
-        id: format!("req-{}", uuid(id)),
+        id: format!("req-{}", Fsid::from_random(id.try_into().unwrap_or_default())),
         random: random_bytes.try_into().unwrap_or_default(),
         headers,
         host: host(peer, r),
@@ -228,12 +229,4 @@ async fn request(api: &Api, peer: &Peer, r: &Parts, body: Body) -> Result<(Reque
         Err(_) => Fault::new(408, "The request's body did not come in time."),
     };
     Err((api.limits.refusal)(&request, &fault).with(REQUEST_ID, request.id))
-}
-
-/// A random UUID of these 16 bytes.
-fn uuid(random: &[u8]) -> String {
-    let mut hex: String = random.iter().map(|b| format!("{b:02x}")).collect();
-    hex.replace_range(12..13, "4");
-    hex.replace_range(16..17, "8");
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }

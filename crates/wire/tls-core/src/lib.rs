@@ -7,6 +7,7 @@ pub mod bundle;
 pub mod token;
 pub mod work;
 
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -82,7 +83,7 @@ pub struct Fingerprint(String);
 impl Fingerprint {
     /// Of a certificate in DER.
     pub fn of(certificate: &[u8]) -> Fingerprint {
-        Fingerprint(format!("{:x}", Sha256::digest(certificate)))
+        Fingerprint(HEXLOWER.encode(&Sha256::digest(certificate)))
     }
 }
 

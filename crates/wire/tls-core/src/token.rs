@@ -4,6 +4,7 @@
 //! agent's secret and has this CA.
 
 use crate::{Fingerprint, Pins};
+use data_encoding::HEXLOWER;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
@@ -12,7 +13,7 @@ use subtle::ConstantTimeEq;
 fn mac(key: &str, text: &str) -> String {
     let mac = Hmac::<Sha256>::new_from_slice(key.as_bytes()).expect("any length is a key");
     let mac = mac.chain_update((text.len() as u64).to_le_bytes()).chain_update(text);
-    format!("{:x}", mac.finalize().into_bytes())
+    HEXLOWER.encode(&mac.finalize().into_bytes())
 }
 
 /// The token of a new secret.

@@ -15,6 +15,7 @@ use cloud_api::Created;
 use cloud_api::compute::operator::{Agent, AgentResponse, NewAgent};
 use cloud_state::compute::{Host, Leftover, Plug, Reserved, Server, Step, VmState};
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use data_encoding::HEXLOWER;
 use host_state::{AgentReport, Guest, ObservedServer, Power};
 use http_core::{Answer, Fault};
 use levels::Level;
@@ -36,7 +37,7 @@ pub fn create(
         return Err(Fault::bad_request("A host's name has letters, digits, dots and dashes.").into());
     }
 
-    let secret: String = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
+    let secret = HEXLOWER.encode(&ctx.random());
     let ca = state.tls_roots().map(|roots| roots.pins());
     let secret = token::new(&secret, ca.as_ref());
     let all = &mut state.compute;

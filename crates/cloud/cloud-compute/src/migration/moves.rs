@@ -10,6 +10,7 @@ use cloud_state::compute::{
     LiveMigration, Migration, MigrationKind, MigrationStatus, Server, Step, TaskState, VmState,
 };
 use cloud_state::{Ctx, State, Timestamp};
+use data_encoding::HEXLOWER;
 use host_state::Power;
 
 /// What a server needs of another host than its own.
@@ -62,7 +63,7 @@ pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Resul
     let then = s.vm_state;
     s.next_host.clone_from(&m.target);
 
-    let secret = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
+    let secret = HEXLOWER.encode(&ctx.random());
     let live = LiveMigration { secret, since: now, ..LiveMigration::default() };
     state.compute.migrations.put(Migration { live: Some(live), ..m });
     tasks::begin(state, s, now, vec![(TaskState::Migrating, Step::Migration)], Some(then), action);

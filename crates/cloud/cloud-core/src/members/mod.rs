@@ -21,6 +21,7 @@ use cloud_state::members::{Retired, Tables, View};
 use cloud_state::table::Row;
 use cloud_state::vault::{Vault, mac};
 use core::net::SocketAddr;
+use data_encoding::HEXLOWER;
 use levels::{CloudLevel, Level};
 use replica::{Batch, Stored};
 
@@ -131,7 +132,7 @@ pub fn reincarnate(secret: impl Into<Secrets>, keys: &mut Stored, random: [u8; 3
 
 /// The key that seals a backup on its way to the steward. An administrator of the API cannot get it.
 pub fn records_key(secret: &[u8; 32]) -> String {
-    mac(secret, &[b"records"]).iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&mac(secret, &[b"records"]))
 }
 
 /// Gives the user `admin` of a backup's keys a new password, by its hash. Gives the state that they have

@@ -12,11 +12,12 @@
 use cloud_state::members::{Incarnation, JobClient};
 use cloud_state::vault::mac;
 use core::fmt;
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 
 /// The name of the record's object in the pool of images. Only copies of one cloud have the same.
 pub fn object_name(secret: &[u8; 32]) -> String {
-    let digits: String = mac(secret, &[b"owner record"])[..8].iter().map(|b| format!("{b:02x}")).collect();
+    let digits = HEXLOWER.encode(&mac(secret, &[b"owner record"])[..8]);
     format!("loligo_cloud.{digits}")
 }
 

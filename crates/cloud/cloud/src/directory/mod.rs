@@ -18,6 +18,7 @@ use cloud_core::identity::mirror::{
 };
 use cloud_core::identity::{Directory, DirectoryLogin, DirectoryVerdict, MirroredKind, Tables};
 use cloud_core::members::Command;
+use data_encoding::HEXLOWER;
 use ldap_core::{Listing, Options, Settings};
 use runtime::spawn_local;
 use serde::{Deserialize, Serialize};
@@ -265,7 +266,7 @@ impl Directories {
             bail!("there is no domain {name}, but one named {other}: write that, or choose another name");
         }
 
-        let new_id = || String::from_iter(random()[..16].iter().map(|byte| format!("{byte:02x}")));
+        let new_id = || HEXLOWER.encode(&random()[..16]);
         let domain = before.domain_named(name).map_or_else(new_id, str::to_owned);
         let directory = Directory { domain: domain.clone(), options: options.clone(), is_leaving: false };
 

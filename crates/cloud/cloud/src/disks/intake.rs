@@ -5,6 +5,7 @@ use super::{At, Fail, volumes};
 use aws_lc_rs::digest::{Context, SHA512};
 use bytes::{Bytes, BytesMut};
 use cloud_core::image::Content;
+use data_encoding::HEXLOWER;
 use diskimage::Checksum;
 use rados::Local;
 use rbd_core::ImageBuilder;
@@ -97,9 +98,8 @@ async fn cut(
     }
 
     pass(buffer).await?;
-    let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect();
-    let checksum = hex(&md5.end().await?.finish());
-    let sha512 = hex(sha512.end().await?.finish().as_ref());
+    let checksum = HEXLOWER.encode(&md5.end().await?.finish());
+    let sha512 = HEXLOWER.encode(sha512.end().await?.finish().as_ref());
     Ok(Content { size, virtual_size: size, checksum, sha512, refusal: None })
 }
 

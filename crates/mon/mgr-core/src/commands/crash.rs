@@ -8,6 +8,7 @@ use crate::{Cluster, Manager, ManagerEffects};
 use bytes::Bytes;
 use command::print::{Align, TextTable, compact, pretty};
 use command::{Answer, CommandRequest, Format, Output, done, need, need_int, text, text_outs};
+use jiff::civil::Date;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,6 +31,7 @@ const PREFIX: &str = "mgr/crash/crash/";
 /// `EINVAL` as the module answers it: stock's modules in 16.2 give it unnegated here.
 const EINVAL: i32 = 22;
 const DAY: u64 = 86_400;
+const EPOCH: Date = Date::constant(1970, 1, 1);
 /// Reports kept; the oldest go first.
 const REPORTS_MAX: usize = 1000;
 /// Bytes kept of one report: as long as any value of the key store may be.
@@ -100,9 +102,10 @@ fn parse_stamp(t: &str) -> Option<Utime> {
         return None;
     }
 
-    // Days since 1970 of the civil calendar.
-    let (yy, mp) = if m <= 2 { (y - 1, m + 9) } else { (y, m - 3) };
-    let days = 365 * yy + yy / 4 - yy / 100 + yy / 400 + (153 * mp + 2) / 5 + day - 1 - 719_468;
+    // A day beyond its month's end runs on into the next month.
+    let first_of_month = Date::new(y.try_into().ok()?, m.try_into().ok()?, 1).ok()?;
+    let days = first_of_month.duration_since(EPOCH).as_hours() / 24 + day - 1;
+
     let nanos: String = format!("{frac:0<9}").chars().take(9).collect();
     let secs = u64::try_from(days).ok()? * DAY + hh * 3600 + mm * 60 + ss;
     Some(Utime::ZERO + Duration::new(secs, nanos.parse().ok()?))

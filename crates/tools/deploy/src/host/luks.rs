@@ -8,6 +8,7 @@ use super::devices::{APPEARING, BY_GUID, Device};
 use super::setup;
 use super::system::{entries, exists, feed, name_of, read_output, run, wait};
 use anyhow::{Context, anyhow};
+use data_encoding::HEXLOWER;
 use deploy_core::Failure;
 use deploy_core::disks::Record;
 use serde_json::{Value, json};
@@ -28,7 +29,7 @@ impl Passphrase {
     pub fn generate() -> Passphrase {
         let mut bytes = [0; 64];
         runtime::System::random(&mut bytes);
-        Passphrase(bytes.map(|byte| format!("{byte:02x}")).concat())
+        Passphrase(HEXLOWER.encode(&bytes))
     }
 
     pub fn expose(&self) -> &str {

@@ -2,6 +2,7 @@
 
 use super::manager::{LIVE, Manager, Outcome, table};
 use super::steward::{KEPT_HINT, SCHEDULES_URL, STORES_URL as URL, Steward, outcome_cell, time_cell};
+use data_encoding::HEXLOWER;
 use http_core::Fault;
 use runtime::System;
 use std::num::NonZeroU16;
@@ -183,7 +184,7 @@ fn location(kind: Kind, form: &Form) -> Result<String, Fault> {
 fn new_key() -> String {
     let mut random = [0; 32];
     System::random(&mut random);
-    random.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&random)
 }
 
 /// Gives the store's key if it is a new one.
