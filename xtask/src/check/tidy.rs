@@ -45,6 +45,7 @@ const RINGS: &[(u8, &[&str])] = &[
             "counters",
             "http-core",
             "tls-core",
+            "sigv4",
             "hostnet-core",
             "host-state",
             "agent-core",

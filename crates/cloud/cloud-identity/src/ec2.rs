@@ -17,10 +17,9 @@ use hmac::{Hmac, Mac};
 use http_core::Fault;
 use serde_json::json;
 use sha1::Sha1;
-use sha2::Sha256;
+use sigv4::{SigningKey, VERSION_4};
 use subtle::ConstantTimeEq;
 
-const VERSION_4: &str = "AWS4-HMAC-SHA256\n";
 /// The services that an object store answers for, as a scope of version 4 names them.
 pub(crate) const OBJECT_STORES: [&str; 3] = ["s3", "iam", "sts"];
 
@@ -131,7 +130,7 @@ pub(crate) fn hmac<M: Mac + KeyInit>(key: &[u8], text: &str) -> Output<M> {
 
 /// `DATE/REGION/SERVICE/aws4_request`, if the string is a request's of version 4.
 pub fn scope_in(text: &str) -> Option<&str> {
-    text.strip_prefix(VERSION_4)?.split('\n').nth(1)
+    text.strip_prefix(VERSION_4)?.strip_prefix('\n')?.split('\n').nth(1)
 }
 
 /// The service in a well-formed scope.
@@ -140,21 +139,12 @@ pub(crate) fn service_of(scope: &str) -> Option<&str> {
     Some(service)
 }
 
-/// The key of a scope's day, region and service.
-fn signing_key(secret: &str, scope: &str) -> Option<Output<Hmac<Sha256>>> {
-    let (date, rest) = scope.split_once('/')?;
-    let first = hmac::<Hmac<Sha256>>(format!("AWS4{secret}").as_bytes(), date);
-    Some(rest.split('/').fold(first, |key, part| hmac::<Hmac<Sha256>>(&key, part)))
-}
-
-pub(crate) fn signature_4(secret: &str, text: &str, scope: &str) -> Option<String> {
-    Some(format!("{:x}", hmac::<Hmac<Sha256>>(&signing_key(secret, scope)?, text)))
-}
-
 /// S3's signature of a string: version 4 with a scope, and version 2 without.
 pub fn signature(secret: &str, text: &str, scope: Option<&str>) -> Option<String> {
     match scope {
-        Some(scope) if OBJECT_STORES.contains(&service_of(scope)?) => signature_4(secret, text, scope),
+        Some(scope) if OBJECT_STORES.contains(&service_of(scope)?) => {
+            Some(SigningKey::derive(secret, scope).sign(text))
+        }
         Some(_) => None,
         None => Some(STANDARD.encode(hmac::<Hmac<Sha1>>(secret.as_bytes(), text))),
     }
@@ -182,7 +172,7 @@ pub fn check_signature(
         let scope = given_scope.as_deref().or(scope_in(text));
         let expected = signature(&secret, text, scope)?;
         let wants_key = ctx.request.query("signing_key").is_some();
-        let key = scope.filter(|_| wants_key).and_then(|scope| signing_key(&secret, scope));
+        let key = scope.filter(|_| wants_key).map(|scope| SigningKey::derive(&secret, scope));
 
         let is_right = expected.as_bytes().ct_eq(signed.signature.as_bytes()).into();
         Some((signer(ctx, all, credential).filter(|_| is_right)?, key))
@@ -195,6 +185,6 @@ pub fn check_signature(
 
     let (caller, key) = verify().ok_or_else(Fault::unauthorized)?;
     let mut token = tokens::view(ctx, state, &caller, true);
-    token.signing_key = key.map(|key| STANDARD.encode(key));
+    token.signing_key = key.map(|key| STANDARD.encode(key.0));
     Ok(Success::new(TokenResponse { token }))
 }

@@ -21,12 +21,12 @@ use http_core::{Fault, Method, time};
 use levels::CloudLevel;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha1::Sha1;
-use sha2::{Digest, Sha256};
+use sha2::Sha256;
+use sigv4::{CanonicalRequest, SigningKey, VERSION_4};
 use std::time::Duration;
 use subtle::ConstantTimeEq;
 use types::Utime;
 
-const ALGORITHM_4: &str = "AWS4-HMAC-SHA256";
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// The times that a signature covers.
@@ -105,7 +105,7 @@ fn query_validity(request: &Ec2Request) -> Option<Validity> {
 
 /// The right signature of a request of version 4, which is in its header `Authorization` or in its query.
 fn version_4(request: &Ec2Request, secret: &str) -> Option<(String, Validity)> {
-    let authorization = header(request, "Authorization").and_then(|text| text.strip_prefix(ALGORITHM_4));
+    let authorization = header(request, "Authorization").and_then(|text| text.strip_prefix(VERSION_4));
     let field = |name: &str| match authorization {
         Some(fields) => {
             fields.split(',').find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='))
@@ -127,8 +127,15 @@ fn version_4(request: &Ec2Request, secret: &str) -> Option<(String, Validity)> {
     // The parameters of a POST are its body, which its hash covers.
     let verb = request.verb.to_uppercase();
     let query = if verb == "POST" { String::new() } else { canonical_query(request) };
-    let canonical = format!("{verb}\n{}\n{query}\n{headers}\n{names}\n{}", request.path, request.body_hash);
-    let text = format!("{ALGORITHM_4}\n{date}\n{scope}\n{:x}", Sha256::digest(canonical));
+    let canonical = CanonicalRequest {
+        method: &verb,
+        path: &request.path,
+        query: &query,
+        headers: &headers,
+        signed_headers: names,
+        payload_hash: &request.body_hash,
+    };
+    let text = canonical.string_to_sign(date, scope);
 
     let signed_at = time::parse(date)?;
     let mut validity = Validity { signed_at: Some(signed_at), ..Validity::default() };
@@ -136,7 +143,7 @@ fn version_4(request: &Ec2Request, secret: &str) -> Option<(String, Validity)> {
         validity.expires = Some(Utime::from_secs(signed_at.sec.saturating_add(seconds.parse().ok()?)));
     }
 
-    Some((ec2::signature_4(secret, &text, scope)?, validity))
+    Some((SigningKey::derive(secret, scope).sign(&text), validity))
 }
 
 /// The times of a request whose signature is right.

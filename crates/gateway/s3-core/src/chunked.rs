@@ -5,9 +5,10 @@
 
 use crate::error::{Code, Error, Result};
 use crate::request::hex;
-use crate::signature::{Claim, EMPTY_SHA256, SigningKey, VERSION_4, mismatch, sha256};
+use crate::signature::{Claim, EMPTY_SHA256, mismatch};
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Buf, Bytes};
+use sigv4::{SigningKey, VERSION_4, sha256};
 
 const LINE_MAX: usize = 512;
 const TRAILERS_MAX: usize = 8;

@@ -2,11 +2,12 @@
 
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
-use crate::signature::{Claim, SigningKey, mismatch, sha256};
+use crate::signature::{Claim, mismatch};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use s3_store::{LocalFuture, Store};
 use serde::{Deserialize, Serialize};
+use sigv4::{SigningKey, sha256};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

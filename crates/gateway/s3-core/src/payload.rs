@@ -3,10 +3,11 @@
 use crate::chunked::{Chain, Decoder};
 use crate::error::{Code, Error, Result};
 use crate::request::{Body, Head, hex};
-use crate::signature::{CONTENT_SHA256, Claim, EMPTY_SHA256, SigningKey, UNSIGNED};
+use crate::signature::{CONTENT_SHA256, Claim, EMPTY_SHA256, UNSIGNED};
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Bytes, BytesMut};
 use s3_store::LocalFuture;
+use sigv4::SigningKey;
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -2,14 +2,13 @@
 
 use crate::clock;
 use crate::error::{Code, Error, Result};
-use crate::request::{Head, Request, decode, encode, encode_path, hex};
-use aws_lc_rs::{digest, hmac};
+use crate::request::{Head, Request, decode, encode, encode_path};
+use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use sigv4::{CanonicalRequest, SigningKey, VERSION_4, sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use subtle::ConstantTimeEq;
 
-pub const VERSION_4: &str = "AWS4-HMAC-SHA256";
 pub const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 pub const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 pub const CONTENT_SHA256: &str = "x-amz-content-sha256";
@@ -20,32 +19,6 @@ const SUBRESOURCES: &str = "accelerate acl analytics attributes cors delete encr
     lifecycle location logging metrics notification object-lock ownershipControls partNumber policy policyStatus \
     publicAccessBlock replication requestPayment restore retention select tagging torrent uploadId uploads \
     versionId versioning versions website";
-
-pub fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
-}
-
-fn mac(key: &[u8], text: &str) -> hmac::Tag {
-    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes())
-}
-
-/// The key of a day and region.
-#[derive(Clone)]
-pub struct SigningKey(pub Vec<u8>);
-
-impl SigningKey {
-    fn derive(secret: &str, scope: &str) -> SigningKey {
-        SigningKey(
-            scope
-                .split('/')
-                .fold(format!("AWS4{secret}").into_bytes(), |key, part| mac(&key, part).as_ref().to_vec()),
-        )
-    }
-
-    pub fn has_signed(&self, text: &str, signature: &str) -> bool {
-        hex(mac(&self.0, text).as_ref()).as_bytes().ct_eq(signature.as_bytes()).into()
-    }
-}
 
 /// Who a request says it is from, and its proof.
 #[derive(Clone, Debug)]
@@ -153,11 +126,19 @@ fn texts_4(head: &Head, signed: &str, payload: &str, time: &str, scope: &str) ->
     let mut paths = vec![encode_path(&decode(&head.path)?), head.path.clone()];
     paths.dedup();
 
-    let canonical = |path| format!("{}\n{path}\n{query}\n{headers}\n{signed}\n{payload}", head.method);
-    Ok(paths
-        .iter()
-        .map(|path| format!("{VERSION_4}\n{time}\n{scope}\n{}", sha256(canonical(path).as_bytes())))
-        .collect())
+    let mut texts = Vec::new();
+    for path in &paths {
+        let request = CanonicalRequest {
+            method: &head.method,
+            path,
+            query: &query,
+            headers: &headers,
+            signed_headers: signed,
+            payload_hash: payload,
+        };
+        texts.push(request.string_to_sign(time, scope));
+    }
+    Ok(texts)
 }
 
 fn texts_2(head: &Head, date: &str, hosted: Option<&str>) -> Vec<String> {
@@ -381,7 +362,7 @@ fn sign_with_hash(request: Request, hash: &str, access: &str, secret: &str, now:
 
     let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
     let text = texts_4(&head, &signed, hash, &time, &scope)?.remove(0);
-    let signature = hex(mac(&SigningKey::derive(secret, &scope).0, &text).as_ref());
+    let signature = SigningKey::derive(secret, &scope).sign(&text);
     let value =
         format!("{VERSION_4} Credential={access}/{scope}, SignedHeaders={signed}, Signature={signature}");
     Ok(head.request.with("authorization", value))
