@@ -35,6 +35,7 @@ pub mod release;
 pub mod servicemap;
 pub mod settings;
 pub mod shard_set;
+mod string_enum;
 pub mod superblock;
 pub mod time;
 

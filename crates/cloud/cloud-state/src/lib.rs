@@ -36,7 +36,6 @@ pub mod secrets;
 pub mod service;
 mod state;
 pub mod storage;
-mod string_enum;
 pub mod table;
 mod timestamp;
 pub mod vault;

@@ -104,7 +104,7 @@ pub struct Cluster {
     pub fence_user: Option<String>,
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// How hosts reach a volume.
     Protocol {
         /// They open its image themselves.
@@ -114,7 +114,7 @@ crate::string_enum::string_enum! {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// What has defined a backend. A file removes only the backends that it has defined.
     Owner {
         /// It came with the cloud.
@@ -365,5 +365,19 @@ impl Health {
             Health::Up(capacity) => *capacity,
             Health::Down(_) => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Protocol;
+
+    #[test]
+    fn a_value_has_one_string_everywhere() {
+        assert_eq!(Protocol::Iscsi.word(), "iSCSI");
+        assert_eq!(Protocol::parse("iSCSI"), Some(Protocol::Iscsi));
+        assert_eq!(Protocol::parse("x"), None);
+        assert_eq!(serde_json::to_string(&Protocol::Iscsi).unwrap(), "\"iSCSI\"");
+        assert_eq!(serde_json::from_str::<Protocol>("\"ceph\"").unwrap(), Protocol::Rbd);
     }
 }

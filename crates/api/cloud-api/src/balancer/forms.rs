@@ -19,7 +19,7 @@ fn unsupported(json: &Json, what: &str) -> Invalid {
 }
 
 /// The forms of enums that hosts know. Behind each stand the values that only Octavia has.
-macro_rules! string_enum {
+macro_rules! enum_forms {
     ($($type:ident $(| $absent:literal)*,)*) => {$(
         impl Wire for $type {
             type Value = $type;
@@ -49,7 +49,7 @@ macro_rules! string_enum {
     )*};
 }
 
-string_enum! {
+enum_forms! {
     Protocol | "SCTP" | "PROMETHEUS",
     MonitorType | "SCTP",
     RuleType | "SSL_CONN_HAS_CERT" | "SSL_VERIFY_RESULT" | "SSL_DN_FIELD",

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The snapshot that a resize can go back to, as Nova calls it.
 pub const BEFORE_RESIZE: &str = "nova-resize";
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// What a blank local disk is formatted with: Nova's `guest_format`.
     FileSystem {
         /// Linux's swap area.

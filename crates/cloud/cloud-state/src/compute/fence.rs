@@ -38,7 +38,7 @@ pub enum CephAddressesBy {
 
 impl IndexKey<CephAddresses> for CephAddressesBy {}
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// The phases of a [`Fence`], in their order. The first two can be called off; the others cannot.
     FencePhase {
         /// The leader probes the host's machine.

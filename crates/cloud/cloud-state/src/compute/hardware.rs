@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// An image's properties, or the specs of a flavor or of QoS.
 pub type Properties = BTreeMap<String, String>;
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// The bus of a disk or CD.
     Bus {
         Virtio = "virtio",

@@ -7,7 +7,7 @@ use host_state::migration::{Endpoint, Progress};
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// Nova's `migration_type`.
     MigrationKind {
         Live = "live-migration",
@@ -17,7 +17,7 @@ crate::string_enum::string_enum! {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// Nova's `status` of a migration.
     MigrationStatus {
         /// Live: another migration leaves its source first.

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// Nova's `vm_state`: where a server stands when nothing is going on.
     VmState {
         Building = "building",
@@ -40,7 +40,7 @@ impl VmState {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// Nova's `task_state`: what a server is busy with.
     TaskState {
         /// A step that clients do not see.

@@ -24,7 +24,7 @@ crate::table::tables! {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// How far an image is.
     Status {
         /// It has no file yet.
@@ -44,7 +44,7 @@ crate::string_enum::string_enum! {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// The callers that see an image.
     Visibility {
         /// Its project, and others that it is shared with.
@@ -58,7 +58,7 @@ crate::string_enum::string_enum! {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// The answer of a project to an image that is shared with it.
     MemberStatus {
         /// Nothing yet.

@@ -9,7 +9,7 @@ use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// The status of a group or a group snapshot.
     GroupStatus {
         Creating = "creating",

@@ -13,7 +13,7 @@ use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// How far a restore is.
     RestorePhase {
         /// The client fills the staging images, and renews its lease.

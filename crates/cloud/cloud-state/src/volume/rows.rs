@@ -126,7 +126,7 @@ const LEVEL_2_FIELDS: Migration = Migration {
     },
 };
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// A volume's status. Those that end by themselves have a [`Task`].
     Status {
         Creating = "creating",
@@ -155,7 +155,7 @@ crate::string_enum::string_enum! {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// The status of a snapshot or a backup.
     CopyStatus {
         Creating = "creating",
@@ -376,7 +376,7 @@ pub struct Backup {
     pub updated: Option<Timestamp>,
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// How far an attachment is.
     AttachmentStatus {
         Reserved = "reserved",

@@ -12,7 +12,7 @@ use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// In all but `Available` and `Error`, the server's task works on the snapshot.
     ServerSnapshotStatus {
         Creating = "creating",
@@ -23,7 +23,7 @@ crate::string_enum::string_enum! {
     }
 }
 
-crate::string_enum::string_enum! {
+types::string_enum! {
     /// One step of the work on a server's snapshot. Each can run twice.
     SnapshotStage {
         /// The guest's agent freezes its file systems.

@@ -7,21 +7,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Enums whose values have Octavia's names.
-macro_rules! string_enum {
-    ($($name:ident { $($value:ident = $word:literal,)* })*) => {$(
-        #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum $name { $(#[serde(rename = $word)] $value,)* }
-        impl $name {
-            pub const ALL: &[($name, &str)] = &[$(($name::$value, $word),)*];
-            pub fn word(self) -> &'static str {
-                match self { $($name::$value => $word,)* }
-            }
-        }
-    )*};
-}
-
-string_enum! {
+// The values have Octavia's names.
+types::string_enum! {
     Protocol {
         Tcp = "TCP", Udp = "UDP", Http = "HTTP", Https = "HTTPS", Proxy = "PROXY", ProxyV2 = "PROXYV2",
         TerminatedHttps = "TERMINATED_HTTPS",
