@@ -7,7 +7,7 @@
 
 use crate::error::LuksError;
 use aes::cipher::inout::InOutBuf;
-use aes::cipher::{BlockDecrypt, BlockEncrypt, BlockSizeUser, KeyInit, consts::U16};
+use aes::cipher::{BlockCipherDecrypt, BlockCipherEncrypt, BlockSizeUser, KeyInit, consts::U16};
 use aes::{Aes128, Aes256};
 
 /// The unit of a sector's position, which is its IV.
@@ -31,7 +31,7 @@ fn blend(sector: &mut [u8], mut tweak: u128) {
     }
 }
 
-impl<C: BlockSizeUser<BlockSize = U16> + BlockEncrypt + BlockDecrypt + KeyInit> Xts<C> {
+impl<C: BlockSizeUser<BlockSize = U16> + BlockCipherEncrypt + BlockCipherDecrypt + KeyInit> Xts<C> {
     fn new(key: &[u8]) -> Result<Xts<C>, LuksError> {
         let (bytes, tweak) = key.split_at(key.len() / 2);
         let cipher = |key| C::new_from_slice(key).map_err(|_| LuksError::Unsupported("the key's length"));
@@ -39,12 +39,12 @@ impl<C: BlockSizeUser<BlockSize = U16> + BlockEncrypt + BlockDecrypt + KeyInit> 
     }
 
     fn first_tweak(&self, number: u64) -> u128 {
-        let mut block = u128::from(number).to_le_bytes().into();
+        let mut block = aes::Block::from(u128::from(number).to_le_bytes());
         self.tweak.encrypt_block(&mut block);
         u128::from_le_bytes(block.into())
     }
 
-    // (A whole sector at once: the processor then works on eight blocks side by side.)
+    // (A whole sector at once: the processor then works on several blocks side by side.)
     fn encrypt(&self, number: u64, sector: &mut [u8]) {
         let tweak = self.first_tweak(number);
         blend(sector, tweak);

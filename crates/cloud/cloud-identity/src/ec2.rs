@@ -125,7 +125,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
 }
 
 pub(crate) fn hmac<M: Mac + KeyInit>(key: &[u8], text: &str) -> Output<M> {
-    <M as Mac>::new_from_slice(key).expect("any length is a key").chain_update(text).finalize().into_bytes()
+    M::new_from_slice(key).expect("any length is a key").chain_update(text).finalize().into_bytes()
 }
 
 /// `DATE/REGION/SERVICE/aws4_request`, if the string is a request's of version 4.

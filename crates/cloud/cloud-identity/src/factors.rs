@@ -9,7 +9,7 @@ use cloud_api::identity::NamedDomain;
 use cloud_state::identity::{Key, MULTI_FACTOR_RULES, User, UserCredential, UserCredentialsBy, micros, time};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, State};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use http_core::time::zulu;
 use http_core::{Answer, Fault};
 use serde_json::{Value, json};

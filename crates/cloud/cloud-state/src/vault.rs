@@ -7,7 +7,7 @@
 use crate::secrets::Secrets;
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::fmt;
 use zeroize::Zeroizing;
@@ -25,7 +25,7 @@ impl fmt::Debug for Vault {
 
 /// HMAC-SHA256.
 pub fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
-    let mut mac = <Hmac<Sha256> as Mac>::new_from_slice(key).expect("any length is a key");
+    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("any length is a key");
     for part in parts {
         // (With its length: two parts are never taken for two others.)
         mac.update(&(part.len() as u64).to_le_bytes());

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use cloud_core::import::hashes::{BCRYPT_COST_MAX, PBKDF2_ROUNDS_MAX, SCRYPT_BYTES_MAX, SCRYPT_PASSES_MAX};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256, Sha512};
 use subtle::ConstantTimeEq;
 
@@ -86,13 +86,8 @@ fn verify(password: &str, hash: &str, limits: &Limits) -> Option<bool> {
             let (log, r) = log
                 .zip(r)
                 .filter(|&(log, r)| log < 32 && (128 * u64::from(r)) << log <= limits.scrypt_bytes)?;
-            let params = scrypt::Params::new(
-                log,
-                r.into(),
-                p.filter(|p| *p <= SCRYPT_PASSES_MAX)?.into(),
-                derived.len(),
-            )
-            .ok()?;
+            let p = p.filter(|p| *p <= SCRYPT_PASSES_MAX)?;
+            let params = scrypt::Params::new(log, r.into(), p.into()).ok()?;
             scrypt::scrypt(password.as_bytes(), &decode(salt)?, &params, &mut derived).ok()?;
             decode(sum)?
         }

@@ -14,7 +14,6 @@
 
 #![forbid(unsafe_code)]
 
-mod checksum;
 mod convert;
 mod extent;
 mod format;
@@ -26,7 +25,6 @@ mod reader;
 mod refusal;
 mod writer;
 
-pub use checksum::Checksum;
 pub use convert::convert;
 pub use extent::{Extent, Packed, Source};
 pub use format::Format;

@@ -116,9 +116,14 @@ impl KeyFile {
     fn user_key(&self, password: &str) -> Result<Key, Damage> {
         let work = self.n.saturating_mul(self.r.into()).saturating_mul(self.p.into());
         let is_known = self.kdf == "scrypt" && self.n.is_power_of_two() && work <= WORK_MAX;
-        let params = scrypt::Params::new(self.n.trailing_zeros().min(63) as u8, self.r, self.p, 64).ok();
-        let params =
-            params.filter(|_| is_known).ok_or(Damage::Malformed("its kdf is not supported".into()))?;
+        let unsupported = || Damage::Malformed("its kdf is not supported".into());
+        // This comes first, since the library's own check lets `r * p` overflow.
+        if !is_known {
+            return Err(unsupported());
+        }
+
+        let log_n = self.n.trailing_zeros() as u8;
+        let params = scrypt::Params::new(log_n, self.r, self.p).map_err(|_| unsupported())?;
         let mut key = Key::from_random([0; 64]);
         scrypt::scrypt(password.as_bytes(), &from_base64(&self.salt)?, &params, &mut *key.0)
             .expect("64 bytes");
@@ -161,6 +166,8 @@ mod tests {
         let file = KeyFile::new(&master, &password, Timestamp::UNIX_EPOCH, [1; 64], [2; 16]);
         assert_eq!(file.open(&password).unwrap().0, master.0);
         assert!(matches!(file.open("wrong"), Err(Damage::Unauthentic)));
+        let overflowing = KeyFile { r: 1 << 16, p: 1 << 16, ..file.clone() };
+        assert!(matches!(overflowing.open(&password), Err(Damage::Malformed(_))));
         assert!(matches!(KeyFile { n: 1 << 40, ..file }.open(&password), Err(Damage::Malformed(_))));
     }
 }

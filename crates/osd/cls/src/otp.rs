@@ -9,7 +9,7 @@ use crate::{Class, ClsContext, ClsError, Method};
 use bytes::Bytes;
 use data_encoding::HEXLOWER_PERMISSIVE;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 use std::collections::BTreeSet;
 use std::time::Duration;

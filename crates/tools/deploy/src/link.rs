@@ -35,8 +35,15 @@ fn own_library() -> Option<PathBuf> {
 /// The copy has no name, so nothing stays behind, whatever happens. It is open as `fd`, and `variable` has
 /// its path.
 fn fetch(file: &Path, installed: &str, request: &str, fd: u8, variable: &str) -> io::Result<String> {
+    let mut content = File::open(file)?;
+    let mut buffer = vec![0; 64 << 10];
     let mut hash = Sha256::new();
-    let bytes = io::copy(&mut File::open(file)?, &mut hash)?;
+    let mut bytes = 0;
+    while let length @ 1.. = content.read(&mut buffer)? {
+        hash.update(&buffer[..length]);
+        bytes += length;
+    }
+
     let sum = HEXLOWER.encode(&hash.finalize());
     Ok(format!(
         r#"if ! echo "{sum}  {installed}" | sha256sum -c --status 2>/dev/null; then

@@ -12,8 +12,7 @@
 use crate::env::Env;
 use crate::krb5;
 use aes::Aes128;
-use aes::cipher::generic_array::GenericArray;
-use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
+use aes::cipher::{BlockCipherDecrypt, BlockCipherEncrypt, KeyInit};
 use base64::Engine;
 use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use bytes::Bytes;
@@ -245,8 +244,7 @@ impl CryptoKey {
 
     /// HMAC-SHA256 of `data` under the raw secret.
     pub fn hmac_sha256(&self, data: &[u8]) -> [u8; 32] {
-        let mut mac =
-            <Hmac<Sha256> as Mac>::new_from_slice(&self.secret).expect("HMAC takes keys of any length");
+        let mut mac = Hmac::<Sha256>::new_from_slice(&self.secret).expect("HMAC takes keys of any length");
         mac.update(data);
         mac.finalize().into_bytes().into()
     }
@@ -365,19 +363,19 @@ const AUTH_ENC_MAGIC: u64 = 0xff00_9cad_8826_aa55;
 const AES_IV: &[u8; 16] = b"cephsageyudagreg";
 
 fn cbc_encrypt(key: &[u8; 16], plain: &[u8]) -> Vec<u8> {
-    let cipher = Aes128::new(GenericArray::from_slice(key));
+    let cipher = Aes128::new(key.into());
     let pad = 16 - plain.len() % 16;
     let mut out = Vec::with_capacity(plain.len() + pad);
     out.extend_from_slice(plain);
     out.resize(plain.len() + pad, pad as u8);
 
     let mut prev = *AES_IV;
-    for chunk in out.chunks_exact_mut(16) {
+    for chunk in out.as_chunks_mut::<16>().0 {
         for (x, y) in chunk.iter_mut().zip(&prev) {
             *x ^= y;
         }
-        cipher.encrypt_block(GenericArray::from_mut_slice(chunk));
-        prev.copy_from_slice(chunk);
+        cipher.encrypt_block(chunk.into());
+        prev = *chunk;
     }
 
     out
@@ -388,13 +386,12 @@ fn cbc_decrypt(key: &[u8; 16], sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         return None;
     }
 
-    let cipher = Aes128::new(GenericArray::from_slice(key));
+    let cipher = Aes128::new(key.into());
     let mut out = Zeroizing::new(sealed.to_vec());
     let mut prev = *AES_IV;
-    for chunk in out.chunks_exact_mut(16) {
-        let mut this = [0u8; 16];
-        this.copy_from_slice(chunk);
-        cipher.decrypt_block(GenericArray::from_mut_slice(chunk));
+    for chunk in out.as_chunks_mut::<16>().0 {
+        let this = *chunk;
+        cipher.decrypt_block(chunk.into());
         for (x, y) in chunk.iter_mut().zip(&prev) {
             *x ^= y;
         }

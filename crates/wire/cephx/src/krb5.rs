@@ -6,8 +6,7 @@
 //! held (constant-time compare).
 
 use aes::Aes256;
-use aes::cipher::generic_array::GenericArray;
-use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
+use aes::cipher::{BlockCipherDecrypt, BlockCipherEncrypt, KeyInit};
 use hmac::{Hmac, Mac};
 use sha2::Sha384;
 use subtle::ConstantTimeEq;
@@ -23,7 +22,7 @@ pub const MAC_LEN: usize = 24;
 const BLOCK: usize = 16;
 
 fn hmac_sha384(key: &[u8], parts: &[&[u8]]) -> Zeroizing<[u8; 48]> {
-    let mut mac = <Hmac<Sha384> as Mac>::new_from_slice(key).expect("HMAC takes keys of any length");
+    let mut mac = Hmac::<Sha384>::new_from_slice(key).expect("HMAC takes keys of any length");
     for p in parts {
         mac.update(p);
     }
@@ -40,7 +39,7 @@ fn derive(key: &[u8], usage: u32, kind: u8, bits: u32) -> Zeroizing<[u8; 48]> {
 
 fn ke(key: &[u8], usage: u32) -> Aes256 {
     let k = derive(key, usage, 0xaa, 256);
-    Aes256::new(GenericArray::from_slice(&k[..32]))
+    Aes256::new_from_slice(&k[..32]).expect("32 bytes are a key")
 }
 
 fn mac(key: &[u8], usage: u32, ciphertext: &[u8]) -> Zeroizing<[u8; 48]> {
@@ -62,10 +61,10 @@ fn cts_encrypt(cipher: &Aes256, data: &mut Vec<u8>) {
     let blocks = len.div_ceil(BLOCK);
     data.resize(blocks * BLOCK, 0);
     let mut prev = [0u8; BLOCK];
-    for chunk in data.chunks_exact_mut(BLOCK) {
+    for chunk in data.as_chunks_mut::<BLOCK>().0 {
         xor(chunk, &prev);
-        cipher.encrypt_block(GenericArray::from_mut_slice(chunk));
-        prev.copy_from_slice(chunk);
+        cipher.encrypt_block(chunk.into());
+        prev = *chunk;
     }
 
     if blocks > 1 {
@@ -84,10 +83,9 @@ fn cts_decrypt(cipher: &Aes256, data: &mut [u8]) {
     let blocks = len.div_ceil(BLOCK);
     let mut prev = [0u8; BLOCK];
     let plain_blocks = if blocks == 1 { 1 } else { blocks - 2 };
-    for chunk in data.chunks_exact_mut(BLOCK).take(plain_blocks) {
-        let mut this = [0u8; BLOCK];
-        this.copy_from_slice(chunk);
-        cipher.decrypt_block(GenericArray::from_mut_slice(chunk));
+    for chunk in data.as_chunks_mut::<BLOCK>().0.iter_mut().take(plain_blocks) {
+        let this = *chunk;
+        cipher.decrypt_block(chunk.into());
         xor(chunk, &prev);
         prev = this;
     }
@@ -102,12 +100,12 @@ fn cts_decrypt(cipher: &Aes256, data: &mut [u8]) {
     // `last` becomes D(C_n): its head hides P_n, its tail is the stolen tail of C_{n-1}.
     let mut last = [0u8; BLOCK];
     last.copy_from_slice(&data[at..at + BLOCK]);
-    cipher.decrypt_block(GenericArray::from_mut_slice(&mut last));
+    cipher.decrypt_block((&mut last).into());
 
     let mut before = last;
     before[..tail].copy_from_slice(&data[at + BLOCK..]);
     xor(&mut data[at + BLOCK..], &last[..tail]);
-    cipher.decrypt_block(GenericArray::from_mut_slice(&mut before));
+    cipher.decrypt_block((&mut before).into());
     xor(&mut before, &prev);
     data[at..at + BLOCK].copy_from_slice(&before);
 }

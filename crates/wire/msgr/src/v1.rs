@@ -12,7 +12,7 @@ use crate::auth::{AuthedPeer, ClientAuth, METHOD_CEPHX, MODE_CRC, ServerAuth, Se
 use crate::crc::crc32c;
 use crate::frame::{CONTROL_BYTES_MAX, FrameLimits};
 use crate::outbuf::OutBuf;
-use aes::cipher::{BlockEncrypt, KeyInit};
+use aes::cipher::{BlockCipherEncrypt, KeyInit};
 use bytes::{Buf, Bytes, BytesMut};
 use core::net::SocketAddr;
 use denc::{Decoder, Encoder, Features};

@@ -8,11 +8,11 @@ use super::rows::Key;
 use crate::table::Table;
 use aes::Aes128;
 use aes::cipher::block_padding::Pkcs7;
-use aes::cipher::{BlockDecryptMut, BlockEncryptMut, KeyIvInit};
+use aes::cipher::{BlockModeDecrypt, BlockModeEncrypt, KeyIvInit};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use types::Utime;
 
@@ -124,7 +124,7 @@ impl Decode for Token {
 }
 
 fn mac(key: &Key, bytes: &[u8]) -> Hmac<Sha256> {
-    let mut mac = <Hmac<Sha256> as Mac>::new_from_slice(&key.secret[..16]).expect("any length is a key");
+    let mut mac = Hmac::<Sha256>::new_from_slice(&key.secret[..16]).expect("any length is a key");
     mac.update(bytes);
     mac
 }
@@ -147,7 +147,7 @@ impl Token {
 
         let cipher =
             cbc::Encryptor::<Aes128>::new_from_slices(&key.secret[16..], &iv).expect("16 bytes each");
-        bytes.extend(cipher.encrypt_padded_vec_mut::<Pkcs7>(&denc::to_bytes(self, Features::ALL)));
+        bytes.extend(cipher.encrypt_padded_vec::<Pkcs7>(&denc::to_bytes(self, Features::ALL)));
 
         let tag = mac(key, &bytes).finalize().into_bytes();
         bytes.extend(tag);
@@ -171,7 +171,7 @@ impl Token {
         let key = keys.iter().find(|k| mac(k, sealed).verify_slice(tag).is_ok())?;
         let (head, cipher) = sealed.split_at(HEAD);
         let open = cbc::Decryptor::<Aes128>::new_from_slices(&key.secret[16..], &head[9..]).ok()?;
-        let plain = open.decrypt_padded_vec_mut::<Pkcs7>(cipher).ok()?;
+        let plain = open.decrypt_padded_vec::<Pkcs7>(cipher).ok()?;
         denc::from_bytes_exact(&plain.into()).ok()
     }
 }

@@ -6,7 +6,7 @@ use aws_lc_rs::digest::{Context, SHA512};
 use bytes::{Bytes, BytesMut};
 use cloud_core::image::Content;
 use data_encoding::HEXLOWER;
-use diskimage::Checksum;
+use md5::{Digest, Md5};
 use rados::Local;
 use rbd_core::ImageBuilder;
 use std::rc::Rc;
@@ -60,7 +60,7 @@ async fn cut(
     budget: &Budget,
     writes: &mut Writes,
 ) -> Result<Content, Fail> {
-    let md5 = Sum::start(Checksum::default(), Checksum::update);
+    let md5 = Sum::start(Md5::new(), |md5: &mut Md5, bytes| md5.update(bytes));
     let sha512 = Sum::start(Context::new(&SHA512), Context::update);
     let mut end = 0;
     let mut pass = async |buffer: BytesMut| {
@@ -98,7 +98,7 @@ async fn cut(
     }
 
     pass(buffer).await?;
-    let checksum = HEXLOWER.encode(&md5.end().await?.finish());
+    let checksum = HEXLOWER.encode(&md5.end().await?.finalize());
     let sha512 = HEXLOWER.encode(sha512.end().await?.finish().as_ref());
     Ok(Content { size, virtual_size: size, checksum, sha512, refusal: None })
 }
