@@ -7,7 +7,7 @@
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::releases::{self, Release};
-use crate::{client_lib, deploy, guest_packages, image, integration, packages, util, workspace};
+use crate::{client_lib, deploy, image, integration, packages, util, workspace};
 use anyhow::{Context, ensure};
 use std::ffi::OsString;
 use std::fs;
@@ -190,11 +190,6 @@ impl Script {
 
         for (_, name, fetch) in FETCHED.iter().filter(|(directive, ..)| self.has_directive(directive)) {
             variables.push((name, fetch()?));
-        }
-
-        // The queue has installed what `up --cloud` needs, and leaves the script no network.
-        if build::is_built() && self.boots_guests() && !self.has_directive("downloads") {
-            variables.push(("APT_CONFIG", guest_packages::apt_config()?));
         }
 
         let examples = self.values("needs-example");

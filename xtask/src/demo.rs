@@ -169,7 +169,7 @@ fn prepare(binary: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     std::thread::scope(|scope| {
         let install = scope
             .spawn(|| packages::ensure(&[packages::CLIENTS, packages::OPENSTACK, packages::GUESTS].concat()));
-        let loligo = binary.map_or_else(build::loligo_once, Ok);
+        let loligo = binary.map_or_else(build::loligo, Ok);
         util::with_heartbeat("installing", || install.join()).unwrap_or_else(|panic| resume_unwind(panic))?;
         loligo
     })
@@ -191,7 +191,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     // Whatever a user lacks shows before the long build.
     let is_root = rustix::process::geteuid().is_root();
     let namespace = if is_root { None } else { Some(Namespace::start(&dir, prerequisites::check()?)?) };
-    let loligo = if is_root { prepare(binary)? } else { binary.map_or_else(build::loligo_once, Ok)? };
+    let loligo = if is_root { prepare(binary)? } else { binary.map_or_else(build::loligo, Ok)? };
 
     let start = Instant::now();
     let settings = format!("loligo() {{ '{}' \"$@\"; }}\n", loligo.display());

@@ -63,9 +63,13 @@ APT::Sandbox::User "root";
     )
 }
 
+fn folder() -> PathBuf {
+    util::root().join("target/guest-packages")
+}
+
 /// The repository's folder. The first call fills it.
 fn repository() -> anyhow::Result<PathBuf> {
-    let folder = util::root().join("target/guest-packages");
+    let folder = folder();
     let config = config_text(&folder);
 
     // The configuration is written last. That of a clone which has moved names another folder.
@@ -100,5 +104,11 @@ pub fn pool() -> anyhow::Result<PathBuf> {
 
 /// A file for `APT_CONFIG`, with which apt knows only this repository.
 pub fn apt_config() -> anyhow::Result<PathBuf> {
-    Ok(repository()?.join("apt.conf"))
+    repository()?;
+    Ok(apt_config_path())
+}
+
+/// Where that file is once [`apt_config`] has made it.
+pub fn apt_config_path() -> PathBuf {
+    folder().join("apt.conf")
 }

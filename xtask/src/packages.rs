@@ -113,8 +113,33 @@ pub const POWER_CUTS: &[&str] = &["xfsprogs"];
 /// shellcheck, and the way to ruff.
 pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];
 
+/// pytest, and the clients and peers that only the tests of `tests/integration` bring to CI.
+const INTEGRATION: &[&str] = &[
+    "python3-pytest",
+    "python3-pytest-timeout",
+    "binutils",
+    "busybox",
+    "curl",
+    "ldap-utils",
+    "libnfs-utils",
+    "nfs-ganesha",
+    "nfs-ganesha-ceph",
+    "oathtool",
+    "openssl",
+    "prometheus-alertmanager",
+    "python3-aiosmtpd",
+    "python3-bcrypt",
+    "python3-cephfs",
+    "python3-cryptography",
+    "python3-requests",
+    "restic",
+    "slapd",
+    "uidmap",
+    "xz-utils",
+];
+
 /// All that the short tier needs.
-pub const ALL: &[&[&str]] = &[
+pub const SHORT_TIER: &[&[&str]] = &[
     CLIENTS,
     STOCK,
     FILE_SYSTEM,
@@ -128,8 +153,7 @@ pub const ALL: &[&[&str]] = &[
     ISCSI,
     S3_CLIENT,
     KERNEL_GUEST,
-    SLOW_DISK,
-    POWER_CUTS,
+    INTEGRATION,
     LINTS,
 ];
 

@@ -25,7 +25,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 
     if util::take_flag(&mut args, "--cloud") {
         // The ignored tests plant bugs.
-        let test = ["--package", "agent-core", "--test", "it", "sim::", "--", "--include-ignored", "--nocapture"];
+        let test =
+            ["--package", "agent-core", "--test", "it", "sim::", "--", "--include-ignored", "--nocapture"];
         return as_test("cloud", &test, args);
     }
 

@@ -4,6 +4,7 @@
 # loligo-only
 # needs-openstack
 # needs-libvirt
+# downloads
 # limit-seconds: 1800
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"

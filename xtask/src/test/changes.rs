@@ -59,7 +59,8 @@ mod tests {
     #[track_caller]
     fn check(path: &str, touched: &[&str], untouched: &[&str]) {
         let changes = Changes::of(vec![path.to_owned()]);
-        let all: Vec<Job> = [Tier::Short, Tier::Long].into_iter().flat_map(|t| jobs::of(t).unwrap()).collect();
+        let all: Vec<Job> =
+            [Tier::Short, Tier::Long].into_iter().flat_map(|t| jobs::of(t).unwrap()).collect();
         for (names, expected) in [(touched, true), (untouched, false)] {
             for name in names {
                 let job = all.iter().find(|job| job.name == *name).expect(name);

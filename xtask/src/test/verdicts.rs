@@ -179,7 +179,8 @@ impl Verdicts {
 
         let last = self.all.iter().rfind(|v| v.tier == tier.name() && v.job == job.name);
         let last = last.ok_or(Open::NeverRan)?;
-        let mends = self.mends.entry(last.commit.clone()).or_insert_with(|| Changes::since(&last.commit).ok());
+        let mends =
+            self.mends.entry(last.commit.clone()).or_insert_with(|| Changes::since(&last.commit).ok());
         judge(last, tier, job, mends.as_ref(), now())
     }
 
@@ -280,10 +281,12 @@ mod tests {
 
     #[test]
     fn a_failed_job_counts_as_the_oldest() {
-        let mut known = verdicts(&["long sim passed a 10 1", "long fuzz passed a 20 1", "long sim failed b 30 1"]);
+        let mut known =
+            verdicts(&["long sim passed a 10 1", "long fuzz passed a 20 1", "long sim failed b 30 1"]);
         known.released = vec![verdict("long torture passed z 5 1")];
 
-        let passed_at = ["sim", "fuzz", "torture", "guest"].map(|name| known.passed_at(&job(Tier::Long, name)));
+        let passed_at =
+            ["sim", "fuzz", "torture", "guest"].map(|name| known.passed_at(&job(Tier::Long, name)));
         assert_eq!(passed_at, [0, 20, 5, 0]);
     }
 

@@ -2,6 +2,7 @@
 
 use crate::build::Profile;
 use crate::clients::Script;
+use crate::guest_packages;
 use crate::test::schedule::Needs;
 use std::time::Duration;
 
@@ -179,9 +180,10 @@ impl Job {
         self
     }
 
-    /// Its cloud makes an image of packages that were fetched ahead.
+    /// It is isolated, so its cloud makes the first image of packages that were fetched ahead.
     pub(super) fn with_guests(self) -> Job {
-        self.after(&["guest-packages"]).memory(1200)
+        let config = guest_packages::apt_config_path();
+        self.isolated().after(&["guest-packages"]).env("APT_CONFIG", &config.to_string_lossy()).memory(1200)
     }
 
     /// Its hosts have their disks in memory, and udev's events are the whole machine's.

@@ -55,11 +55,11 @@ fn script(name: &str, &(_, subjects, seconds, cores): &Row, script: &Script) -> 
         }
     }
 
-    if script.boots_guests() {
-        job = job.with_guests();
+    if script.has_directive("downloads") {
+        return job;
     }
 
-    if script.has_directive("downloads") { job } else { job.isolated() }
+    if script.boots_guests() { job.with_guests() } else { job.isolated() }
 }
 
 /// A row's job, or one for each release that its script runs.
@@ -76,7 +76,9 @@ fn jobs_of(row: &Row) -> anyhow::Result<Vec<Job>> {
     }
 
     let of_release = |number: &str| {
-        script(&format!("{name}@{number}"), row, &file).args(&["--release", number]).after(&[&build_of(number)])
+        script(&format!("{name}@{number}"), row, &file)
+            .args(&["--release", number])
+            .after(&[&build_of(number)])
     };
     Ok(releases.iter().map(|release| of_release(&release.number)).collect())
 }
@@ -89,10 +91,10 @@ fn scale(name: &str, subjects: &'static str, line: &str, seconds: u32, cores: f6
     Job::new(name, subjects, line, seconds, cores).reading("crates/testing/crowd/").built().isolated()
 }
 
-/// What a newcomer does, as a user without root.
+/// What a newcomer does. It runs in an overlay of the clone, below which nothing may change.
 fn newcomer(name: &str, subjects: &'static str, line: &str, seconds: u32) -> Job {
     let job = Job::new(&format!("newcomer/{name}"), subjects, line, seconds, 1.0);
-    job.reading("tests/newcomer/").after(&["packages", "build"])
+    job.reading("tests/newcomer/").after(&["packages", "guest-packages", "build"]).alone()
 }
 
 pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
@@ -110,7 +112,6 @@ pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
         .shipped()
         .after(&["cargo-install"])
         .with_guests()
-        .isolated()
         .env("PROGRAM", &installed.to_string_lossy());
 
     let mut jobs = vec![
@@ -122,9 +123,9 @@ pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
         scale("scale-cloud", "cloud host", "xtask scale --cloud --hosts 200 --servers 1000", 55, 1.0),
         Job::new("guest", "cloud tools", "xtask guest", 20, 1.0).shipped().with_guests(),
         Job::new("advisories", "", "xtask check --advisories", 300, 1.0).reading("Cargo.lock"),
-        newcomer("demo", "tools cloud host", "tests/newcomer/as_user.sh cargo xtask demo", 120),
+        newcomer("demo", "tools cloud host", "tests/newcomer/as_user.sh --offline cargo xtask demo", 120),
         newcomer("tests", "testing", "tests/newcomer/test_command.sh", 500),
-        newcomer("steady", "testing", "tests/newcomer/steady.sh", 5400).alone().on_request(),
+        newcomer("steady", "testing", "tests/newcomer/steady.sh", 5400).on_request(),
     ];
 
     jobs.extend(SCENARIOS.iter().map(scenario));

@@ -30,11 +30,13 @@ fn integration(&(name, folders, subjects, seconds, cores): &Group) -> Job {
 pub fn jobs() -> Vec<Job> {
     let mut jobs = vec![
         Job::compiling("rust", "cargo test --workspace --locked", 500).after(&["build"]).of_tree(),
-        Job::compiling("oracles", "xtask test --oracles", 60).after(&["packages", "build"]).reading("crates/"),
+        Job::compiling("oracles", "xtask test --oracles", 60)
+            .after(&["packages", "build"])
+            .reading("crates/"),
         // `cargo xtask check` is these two.
         Job::new("lint", "", "xtask check --no-clippy", 200, 1.0).after(&["packages"]).of_tree(),
         Job::compiling("clippy", "xtask check --clippy", 400).after(&["build"]).reading("crates/"),
-        Job::new("demo", "cloud host tools", "xtask demo", 120, 0.8).built().with_guests().isolated(),
+        Job::new("demo", "cloud host tools", "xtask demo", 120, 0.8).built().with_guests(),
     ];
 
     jobs.extend(GROUPS.iter().map(integration));
