@@ -69,9 +69,9 @@ def owner(shared_cloud):
 
 
 @pytest.fixture
-def public(member):
+def public(alice):
     """The ids of the images and networks that every project sees."""
-    return {resource["id"] for resource in member.all("image") + member.ok("GET", f"{NETWORK}/networks")["networks"]}
+    return {resource["id"] for resource in alice.all("image") + alice.ok("GET", f"{NETWORK}/networks")["networks"]}
 
 
 def external_network(login):
