@@ -1,7 +1,7 @@
 //! `cargo xtask pytest`: the tests of `tests/integration`. Arguments go to pytest, which isolates itself.
 
 use crate::build::Profile;
-use crate::{client_lib, packages, util, workspace};
+use crate::{client_lib, packages, util};
 use anyhow::ensure;
 use std::process::Command;
 
@@ -23,13 +23,14 @@ pub fn has_test(name: &str) -> bool {
 }
 
 /// The names of all files of tests.
+#[cfg(test)]
 pub fn all_tests() -> Vec<String> {
     let top = util::root().join(FOLDER);
     let name_of = |path: &std::path::Path| {
         let last = path.file_stem()?.to_str()?.strip_prefix("test_")?;
         Some(path.strip_prefix(&top).ok()?.with_file_name(last).to_str()?.to_owned())
     };
-    workspace::files_below(&top, "py").iter().filter_map(|path| name_of(path)).collect()
+    crate::workspace::files_below(&top, "py").iter().filter_map(|path| name_of(path)).collect()
 }
 
 /// Debian's Python, which finds the harness.

@@ -1,7 +1,4 @@
-"""Seeded odd requests to the network API: whatever it accepts, a real agent's nft loads.
-
-NETWORK_SEEDS is a number of seeds, or FIRST:END.
-"""
+"""Seeded odd requests to the network API: whatever it accepts, a real agent's nft loads."""
 
 import collections
 import contextlib
@@ -12,10 +9,10 @@ import signal
 
 import pytest
 
-from harness.built import IS_LONG
+from harness.built import IS_LONG, seeds
 from harness.network_lab import API, Lab, sh
 
-SEEDS = range(*map(int, os.environ.get("NETWORK_SEEDS", "40" if IS_LONG else "2").split(":")))
+SEEDS = seeds(range(40 if IS_LONG else 2))
 
 MACS = ["00:00:00:00:00:00", "02:6c:6f:00:00:fe", "FA-16-3E-00-00-01", "fa:16:3e:00:00:01", "fe:ff:ff:ff:ff:ff",
         "10:20:30:40:50:59", "ff:ff:ff:ff:ff:ff", "+a:16:3e:00:00:01", "fa:16:3e:0:0:1", "fa16.3e00.0001", 'a" accept #']

@@ -80,8 +80,6 @@ mod tests {
             id: name.to_owned(),
             dir: ["crates", subject, name].iter().collect(),
             dependencies: dependencies.iter().map(|name| name.to_string()).collect(),
-            dev_dependencies: Vec::new(),
-            has_integration_tests: false,
             runs_unit_tests: true,
         }
     }
@@ -119,10 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_may_use_any_subject() {
-        let mut steward = package("ops", "steward", &["schedule", "types"]);
-        steward.dev_dependencies.push("mgr".to_owned());
-
-        assert!(problems_with(steward).is_empty());
+    fn subjects_in_a_row_are_fine() {
+        assert!(problems_with(package("ops", "steward", &["schedule", "types"])).is_empty());
     }
 }

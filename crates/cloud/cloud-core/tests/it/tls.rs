@@ -1,4 +1,4 @@
-//! The settings of TLS, and what agents get of them. Keys are stand-ins here; `cloud/tls.sh` has real ones.
+//! The settings of TLS, and what agents get of them. Keys are stand-ins here; `test_tls.py` has real ones.
 
 use crate::world::World;
 use cloud_core::Options;
