@@ -4,14 +4,13 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import time
 from pathlib import Path
 
 from cloudlab import NETWORK, SERVERS, SSH, Cloud
 from lab import WORK, sh, until, write
 
-sys.path.append("tests/clients/steward")
+from harness.alert_receivers import make_certificate
 
 TOOLS = Path("target/tools").absolute()
 MINIO, AGENT = TOOLS / "minio/bin/minio", TOOLS / "guest-agent"
@@ -54,8 +53,6 @@ class Site(Cloud):
 
 
 def start_minio(folder):
-    from inbox import make_certificate
-
     (folder / "data/backups").mkdir(parents=True)
     make_certificate(folder, "10.77.0.254")
     env = {"MINIO_ROOT_USER": "loligo", "MINIO_ROOT_PASSWORD": SECRET, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}

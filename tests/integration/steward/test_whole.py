@@ -360,7 +360,8 @@ def test_a_file_beyond_a_folders_room_for_holes_is_left_out_by_name(root, empty_
 def test_restic_restores_the_files_and_a_pruning_keeps_the_later_backups_whole(lost):
     store = lost.store
     first, second = lost.fs_backups
-    store.restic("check --read-data")
+    # A restore that another test has killed leaves its lock, until the pruning.
+    store.restic("check --read-data --no-lock")
     assert restic_files(store, first) == lost.first_tree
 
     store.backup("forget", first, lost.photos_backups[0])
