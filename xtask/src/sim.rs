@@ -20,7 +20,7 @@ const OPTIMIZED: [&str; 2] = ["--profile", "sim"];
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--quorum") {
-        return as_test("quorum", &["--package", "quorum", "--test", "sim"], args);
+        return as_test("quorum", &["--package", "quorum", "--test", "sim", "--", "--include-ignored"], args);
     }
 
     if util::take_flag(&mut args, "--cloud") {

@@ -22,6 +22,8 @@ pub struct Package {
     pub dependencies: Vec<String>,
     /// Whether cargo builds a test program from its source. `test = false` saves that where it has no test.
     pub runs_unit_tests: bool,
+    /// Whether rustdoc looks for examples in it, which takes a second. `doctest = false` saves that.
+    pub runs_doctests: bool,
 }
 
 impl Package {
@@ -38,6 +40,7 @@ impl Package {
             dir: dir.to_owned(),
             dependencies: normal.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect(),
             runs_unit_tests: targets.iter().any(|t| t["test"] == true && !is_integration(t)),
+            runs_doctests: targets.iter().any(|t| t["doctest"] == true),
         })
     }
 }

@@ -81,6 +81,7 @@ mod tests {
             dir: ["crates", subject, name].iter().collect(),
             dependencies: dependencies.iter().map(|name| name.to_string()).collect(),
             runs_unit_tests: true,
+            runs_doctests: false,
         }
     }
 

@@ -337,6 +337,28 @@ fn check_unit_tests(root: &Path, packages: &[Package], problems: &mut Vec<String
     }
 }
 
+/// Whether a file's comments have a block of code that rustdoc would run.
+fn has_doctest(text: &str) -> bool {
+    let comments = text.lines().map(str::trim_start).filter(|l| l.starts_with("///") || l.starts_with("//!"));
+    let fences = comments.filter_map(|line| Some(line.split_once("```")?.1));
+    fences.step_by(2).any(|language| language != "text" && language != "ignore")
+}
+
+/// Examples that would never run, and crates without any that make the test command wait for rustdoc.
+fn check_doctests(root: &Path, packages: &[Package], problems: &mut Vec<String>) {
+    for package in packages {
+        let files = sources(&root.join(&package.dir).join("src"));
+        let has_some = files.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| has_doctest(&text)));
+
+        let name = &package.name;
+        if has_some && !package.runs_doctests {
+            problems.push(format!("{name} has examples in its comments, but says `doctest = false`"));
+        } else if !has_some && package.runs_doctests {
+            problems.push(format!("{name} has no examples in its comments: give it `doctest = false`"));
+        }
+    }
+}
+
 /// Options that the manual and `config set` call effective, and that no code reads: to set them would be a
 /// success that is none.
 fn check_options(root: &Path, problems: &mut Vec<String>) {
@@ -426,6 +448,7 @@ pub fn problems() -> anyhow::Result<Vec<String>> {
     cycles::check(&root, &mut problems);
     check_tests(&root, &mut problems);
     check_unit_tests(&root, &packages, &mut problems);
+    check_doctests(&root, &packages, &mut problems);
     check_licences(&mut problems);
     check_features(&mut problems);
     Ok(problems)

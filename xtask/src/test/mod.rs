@@ -24,7 +24,7 @@ const USAGE: &str = "usage: cargo xtask test [FLAG]...                      all 
        cargo xtask test --gate [FLAG]...               the release's list
        cargo xtask test --long [FOLDER]... [FLAG]...   the long tier, or its jobs of these subjects
        cargo xtask test FOLDER|CRATE... [-- TEST...]   their Rust tests
-       cargo xtask test --oracles                      the Rust tests that need stock's tools
+       cargo xtask test --ignored                      the Rust tests that are slow, or need stock's tools
 
   --job NAME         only this job, or this family of jobs; may be repeated
   --except NAME      not this job or family; may be repeated
@@ -143,8 +143,8 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     // Without a terminal the output is what this flag selects.
     util::take_flag(&mut args, "--ci");
 
-    if args == ["--oracles"] {
-        return unit::run_oracles();
+    if args == ["--ignored"] {
+        return unit::run_ignored();
     }
 
     let mut named = [Tier::Long, Tier::Gate].into_iter();

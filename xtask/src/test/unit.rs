@@ -1,76 +1,113 @@
-//! `cargo xtask test FOLDER` and `--oracles`: the Rust tests of some crates, and those that need stock.
+//! `cargo xtask test FOLDER` and `--ignored`: Rust tests, with those that the test command leaves to CI.
 
 use crate::build::SAME_FEATURES;
 use crate::workspace::{self, Package};
 use crate::{packages, util};
 use anyhow::ensure;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
-/// How a test that needs stock's tools says so. It has [`ORACLE`] in its path.
-const NEEDS_STOCK: &str = "#[ignore = \"needs stock";
-const ORACLE: &str = "oracle";
+/// The beginnings of the reasons of the ignored tests that CI runs.
+const NEEDS_STOCK: &str = "needs stock";
+const SLOW: &str = "slow";
 
-fn has_oracles(package: &Package) -> bool {
-    let files = workspace::sources(&util::root().join(&package.dir));
-    let has_one = |text: String| text.lines().any(|line| line.trim_start().starts_with(NEEDS_STOCK));
-    files.iter().any(|file| fs::read_to_string(file).is_ok_and(has_one))
+/// A test with `#[ignore]`.
+#[derive(Debug, PartialEq)]
+struct Ignored {
+    name: String,
+    reason: String,
+}
+
+impl Ignored {
+    fn is_for_ci(&self) -> bool {
+        self.reason.starts_with(NEEDS_STOCK) || self.reason.starts_with(SLOW)
+    }
+}
+
+fn ignored_in_text(source: &str) -> Vec<Ignored> {
+    let parse = |rest: &str| {
+        let (reason, rest) = rest.split_once("\"]")?;
+        let (name, _) = rest.split_once("fn ")?.1.split_once('(')?;
+        Some(Ignored { name: name.to_owned(), reason: reason.to_owned() })
+    };
+    source.split("#[ignore = \"").skip(1).filter_map(parse).collect()
+}
+
+fn ignored_below(folder: &Path) -> Vec<Ignored> {
+    let files = workspace::sources(&util::root().join(folder));
+    let texts = files.iter().filter_map(|file| fs::read_to_string(file).ok());
+    texts.flat_map(|text| ignored_in_text(&text)).collect()
 }
 
 /// Runs `cargo test` with the features of every other build.
-fn passes(crates: &[&Package], arguments: &[&str]) -> anyhow::Result<bool> {
+fn cargo_test(crates: &[&Package], targets: &[&str], arguments: &[String]) -> anyhow::Result<()> {
     let mut cargo = Command::new("cargo");
-    cargo.args(["test", "--locked", "--no-fail-fast"]).args(SAME_FEATURES);
-    cargo.args(crates.iter().flat_map(|p| ["--package", &p.id])).args(arguments);
-    Ok(cargo.status()?.success())
+    cargo.args(["test", "--locked", "--no-fail-fast"]).args(targets).args(SAME_FEATURES);
+    cargo.args(crates.iter().flat_map(|p| ["--package", &p.id])).arg("--").args(arguments);
+    ensure!(cargo.status()?.success(), "tests have failed");
+    Ok(())
 }
 
-fn oracles_pass(crates: &[&Package]) -> anyhow::Result<bool> {
-    let crates: Vec<&Package> = crates.iter().copied().filter(|package| has_oracles(package)).collect();
-    if crates.is_empty() {
-        return Ok(true);
+/// Installs what these crates' tests for CI need, and answers the arguments that skip their other ignored tests.
+fn prepare(crates: &[&Package]) -> anyhow::Result<Vec<String>> {
+    let ignored: Vec<Ignored> = crates.iter().flat_map(|package| ignored_below(&package.dir)).collect();
+    if ignored.iter().any(|test| test.reason.starts_with(NEEDS_STOCK)) {
+        packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
     }
 
-    packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
-    passes(&crates, &["--tests", "--", "--ignored", ORACLE])
+    let others = ignored.into_iter().filter(|test| !test.is_for_ci());
+    Ok(others.flat_map(|test| ["--skip".to_owned(), test.name]).collect())
 }
 
-/// Runs the tests that compare us with stock's tools, which `cargo test` ignores.
-pub fn run_oracles() -> anyhow::Result<()> {
+/// Runs the tests that the test command leaves to CI.
+pub fn run_ignored() -> anyhow::Result<()> {
     let all = workspace::packages()?;
-    ensure!(oracles_pass(&Vec::from_iter(&all))?, "tests with stock's tools failed");
-    Ok(())
+    let has_some = |package: &&Package| ignored_below(&package.dir).iter().any(Ignored::is_for_ci);
+    let crates: Vec<&Package> = all.iter().filter(has_some).collect();
+
+    let mut arguments = prepare(&crates)?;
+    arguments.push("--ignored".to_owned());
+    cargo_test(&crates, &["--tests"], &arguments)
 }
 
-/// Runs the tests of these crates. Without filters, their oracles follow.
+/// Runs all tests of these crates that CI runs, unless the filters say which ignored ones they want.
 pub fn run(names: &[String], filters: &[String]) -> anyhow::Result<()> {
     let all = workspace::packages()?;
-    let selected = workspace::select_all(&all, names)?;
-    let arguments: Vec<&str> = ["--"].into_iter().chain(filters.iter().map(String::as_str)).collect();
+    let crates = workspace::select_all(&all, names)?;
+    let skips = prepare(&crates)?;
 
-    ensure!(passes(&selected, &arguments)?, "tests of {} failed", names.join(" "));
-    ensure!(!filters.is_empty() || oracles_pass(&selected)?, "tests with stock's tools failed");
-    Ok(())
+    let mut arguments = filters.to_vec();
+    if !filters.iter().any(|filter| filter == "--ignored" || filter == "--include-ignored") {
+        arguments.extend(skips);
+        arguments.push("--include-ignored".to_owned());
+    }
+
+    cargo_test(&crates, &[], &arguments)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Otherwise no job would run it.
     #[test]
-    fn each_test_that_needs_stock_is_called_an_oracle() {
-        let mut count = 0;
-        for file in workspace::sources(&util::root().join("crates")) {
-            let text = fs::read_to_string(&file).unwrap();
-            let is_in_module = file.file_name().unwrap().to_string_lossy().contains(ORACLE);
-            for rest in text.split(NEEDS_STOCK).skip(1) {
-                let signature = rest.lines().find(|line| line.contains("fn ")).unwrap();
-                assert!(is_in_module || signature.contains(ORACLE), "{}: {signature}", file.display());
-                count += 1;
-            }
-        }
+    fn a_reason_belongs_to_the_next_function() {
+        let source = "fn a() {}\n#[test]\n#[ignore = \"slow: CI runs it\"]\nasync fn b() {}\n";
+        assert_eq!(
+            ignored_in_text(source),
+            [Ignored { name: "b".into(), reason: "slow: CI runs it".into() }]
+        );
+    }
 
-        assert!(count > 0);
+    /// `--skip` takes every test whose name contains its argument.
+    #[test]
+    fn no_test_for_ci_is_skipped_with_another() {
+        let (for_ci, others): (Vec<_>, Vec<_>) =
+            ignored_below(Path::new("crates")).into_iter().partition(Ignored::is_for_ci);
+        assert!(!for_ci.is_empty());
+
+        for test in for_ci {
+            assert_eq!(others.iter().find(|other| test.name.contains(&other.name)), None, "{}", test.name);
+        }
     }
 }

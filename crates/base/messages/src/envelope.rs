@@ -65,6 +65,12 @@ impl Message {
         self
     }
 
+    /// Sets the priority.
+    pub fn with_priority(mut self, priority: u16) -> Message {
+        self.header.priority = priority;
+        self
+    }
+
     /// Decodes as `P`; fails when the type differs or the bytes are bad.
     pub fn decode<P: Payload>(&self) -> Result<P, DencError> {
         if self.header.kind != P::KIND {

@@ -390,4 +390,13 @@ impl MOsdMap {
         let last = |m: &BTreeMap<Epoch, Bytes>| m.keys().next_back().copied().unwrap_or_default();
         last(&self.incremental_maps).max(last(&self.maps))
     }
+
+    /// Oldest epoch in the message, 0 when it has none.
+    pub fn first_epoch(&self) -> Epoch {
+        let first = |m: &BTreeMap<Epoch, Bytes>| m.keys().next().copied();
+        match (first(&self.incremental_maps), first(&self.maps)) {
+            (Some(a), Some(b)) => a.min(b),
+            (a, b) => a.or(b).unwrap_or_default(),
+        }
+    }
 }

@@ -6,6 +6,7 @@ use std::fmt;
 
 const MODE_RD: u16 = 0x1000;
 const MODE_WR: u16 = 0x2000;
+const MODE_SUB: u16 = 0x4000;
 const MODE_CACHE: u16 = 0x8000;
 const TYPE_MASK: u16 = 0x0f00;
 
@@ -71,9 +72,24 @@ impl OpCode {
         self.0 & MODE_CACHE != 0
     }
 
+    /// True for operations that only OSDs sent each other, long ago.
+    pub fn is_sub(self) -> bool {
+        self.0 & 0xf000 == MODE_SUB
+    }
+
     /// True for operations on a PG instead of an object (listings).
     pub fn is_pg(self) -> bool {
         self.0 & TYPE_MASK == 0x0500
+    }
+
+    /// True for operations on data (also omap, watch and notify).
+    pub fn is_data(self) -> bool {
+        self.0 & TYPE_MASK == 0x0200
+    }
+
+    /// True for operations on xattrs.
+    pub fn is_attr(self) -> bool {
+        self.0 & TYPE_MASK == 0x0300
     }
 
     /// True for class calls.

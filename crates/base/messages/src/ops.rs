@@ -7,7 +7,7 @@ pub use crate::opcode::{OpCode, OpFlags, OsdFlags};
 use bytes::Bytes;
 use denc::{Decoder, DencError, Encoder};
 use std::fmt;
-use types::{ObjectLocator, SnapId};
+use types::{ObjectLocator, SnapId, Utime};
 
 /// What a `watch` operation does (`CEPH_OSD_WATCH_OP_*`).
 pub mod watch_op {
@@ -348,6 +348,11 @@ impl OsdOp {
         self.put(8, &ver.to_le_bytes());
     }
 
+    /// `copy_get`: most bytes that the reply may have.
+    pub fn copy_get_max(&self) -> u64 {
+        self.u64_at(0)
+    }
+
     /// The `copy_from` member.
     pub fn copy_from(&self) -> CopyFrom {
         CopyFrom {
@@ -389,6 +394,11 @@ impl OsdOp {
             chunk_size: self.u32_at(16),
             kind: self.u8_at(20),
         }
+    }
+
+    /// `hit_set_get`: the time that is asked for.
+    pub fn hit_set_stamp(&self) -> Utime {
+        Utime { sec: self.u32_at(0), nsec: self.u32_at(4) }
     }
 
     /// Writes the 38 bytes that stand in the front; the data goes elsewhere.

@@ -5,7 +5,7 @@
 //! crates.io writes it for any OSD. We read both and write v8, which every release reads. The answer has one
 //! form for all. Decoding is one pass; names and data are slices that share the message's buffers.
 
-use crate::{Message, OsdFlags, OsdOp, Payload};
+use crate::{Message, OpCode, OsdFlags, OsdOp, Payload};
 use bytes::{Bytes, BytesMut};
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use std::fmt;
@@ -105,10 +105,25 @@ impl MOsdOp {
         }
     }
 
+    /// The PG id with the object's whole hash as seed.
+    pub fn raw_pg(&self) -> PgId {
+        PgId { pool: self.pgid.pg.pool, seed: self.hash }
+    }
+
     /// True when an operation's code or the message's flags say that it writes. A class call may write
     /// without it.
     pub fn may_write(&self) -> bool {
         self.flags.has(OsdFlags::WRITE) || self.ops.iter().any(|op| op.code.is_write())
+    }
+
+    /// True when it is about a PG instead of an object.
+    pub fn is_pg_op(&self) -> bool {
+        self.ops.iter().any(|op| op.code.is_pg())
+    }
+
+    /// True when some operation is a class call.
+    pub fn has_class_call(&self) -> bool {
+        self.ops.iter().any(|op| op.code == OpCode::CALL)
     }
 }
 
@@ -358,6 +373,12 @@ impl MOsdOpReply {
             self.bad_replay_version.version = user_version;
         }
     }
+
+    /// Sets the versions of a request that found no object: `replay_version` stays zero.
+    pub fn set_enoent_versions(&mut self, version: EVersion, user_version: u64) {
+        self.user_version = user_version;
+        self.bad_replay_version = version;
+    }
 }
 
 impl fmt::Debug for MOsdOpReply {
@@ -452,7 +473,6 @@ impl Payload for MOsdOpReply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::OpCode;
 
     fn request(ops: Vec<OsdOp>) -> MOsdOp {
         let pg = SpgId::replicated(PgId::new(3, 5));

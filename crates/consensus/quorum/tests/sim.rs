@@ -160,7 +160,8 @@ fn first_find(bug: Planted, mut run: impl FnMut(u64) -> Result<(), String>) -> b
 }
 
 #[test]
-fn planted_bugs_are_found() {
+#[ignore = "slow: CI runs it"]
+fn each_planted_bug_is_found() {
     for bug in [Planted::SendBeforePersist, Planted::LeaseWithoutQuorum, Planted::ShowsAtCommit] {
         assert!(first_find(bug, |seed| run(seed, bug, false).map(|_| ())), "{bug:?} stays hidden");
     }
@@ -217,6 +218,7 @@ fn outage_ms(seed: u64, harm: fn(&mut World, usize)) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn writes_go_on_within_five_seconds_when_the_leader_is_lost() {
     type Harm = fn(&mut World, usize);
     let harms: [(&str, Harm); 4] = [
@@ -242,6 +244,7 @@ fn writes_go_on_within_five_seconds_when_the_leader_is_lost() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_lost_follower_stops_writes_for_a_lease_at_most() {
     let mut all: Vec<u64> = (0..40).map(|seed| outage_ms(seed, |w, l| w.crash((l + 1) % 3))).collect();
     all.sort_unstable();

@@ -166,6 +166,14 @@ pub fn remove_rewrites(table: &mut Table) {
         lines.truncate(1);
         lines.push(format!("{METADATA} ether daddr != {SERVICES_MAC} drop"));
         lines.push(format!("{UNICAST_DHCP} drop"));
+
+        // A port's filter lets DHCP pass whatever its groups say, so it must not reach a router.
+        for (requests, all_servers) in [
+            ("@with-dhcp4 udp sport 68 udp dport 67", "ff:ff:ff:ff:ff:ff"),
+            ("@with-dhcp6 udp sport 546 udp dport 547", "33:33:00:01:00:02"),
+        ] {
+            lines.push(format!("iifname {requests} ether daddr != {{ {SERVICES_MAC}, {all_servers} }} drop"));
+        }
     }
 }
 

@@ -62,6 +62,7 @@ fn filters_without_rewrites_drop_what_only_the_services_may_get() {
         if !plan.ports.is_empty() {
             assert!(text.contains("169.254.169.254 ether daddr != 02:6c:6f:00:00:fe drop"), "{text}");
             assert!(text.contains("ip saddr 0.0.0.0 ip daddr != 255.255.255.255 drop"), "{text}");
+            assert!(text.contains("udp dport 67 ether daddr != { 02:6c:6f:00:00:fe, ff:"), "{text}");
         }
     }
 }

@@ -423,6 +423,7 @@ mod tests {
 
     /// Else the fuzzer only walks the first checks.
     #[test]
+    #[ignore = "slow: CI runs it"]
     fn samples_make_most_commands_succeed() {
         let mut done = BTreeSet::new();
         let mut all = BTreeSet::new();

@@ -19,7 +19,7 @@ use mgr_core::volumes;
 use mon_core::{
     LogLevel, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, VOLUMES_WORKER, WORKER,
 };
-use msgr::auth::{AuthedPeer, ClientAuth, MODE_CRC, ServerAuth};
+use msgr::auth::{AuthedPeer, ClientAuth, MODE_CRC, ServerAuth, SessionKeys};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MsgHold};
 use rados::Conf;
 use raft_group::{Host, RaftGroup};
@@ -411,7 +411,7 @@ impl Shell {
 
         conn.send(Message::new(&reply, conn.features()).with_tid(msg.header.tid));
         if let Some(peer) = logged_in {
-            conn.set_authed(peer.clone());
+            conn.set_authed(peer.clone(), SessionKeys::default());
             self.event(MonEvent::LoggedIn(id, Self::peer_of(Role::Mon, conn, Some(&peer))));
         }
     }

@@ -88,6 +88,7 @@ async fn assert_whole(repository: &Repository, backup: &Backup) {
 }
 
 #[tokio::test]
+#[ignore = "slow: CI runs it"]
 async fn a_crash_at_any_step_harms_no_finished_backup_and_leaks_nothing() {
     for steps in 0.. {
         let site = Site::new();

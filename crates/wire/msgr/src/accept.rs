@@ -25,8 +25,8 @@ impl Endpoint {
         }
     }
 
-    fn required(&self) -> u64 {
-        self.cfg.features_required | features::MSG_ADDR2
+    fn required(&self, policy: &Policy) -> u64 {
+        self.cfg.features_required | policy.features_required | features::MSG_ADDR2
     }
 
     /// The session registered under the peer's addresses; a v1 one makes room for v2 and the other way round.
@@ -57,7 +57,7 @@ impl Endpoint {
 
         let (peer_type, entity) = self.claims(t);
         let policy = self.cfg.policy(peer_type);
-        let missing = self.required() & !i.supported;
+        let missing = self.required(&policy) & !i.supported;
         if missing != 0 {
             return self.v2_control(t, tag::IDENT_MISSING_FEATURES, payload(|e| e.u64(missing)));
         }
@@ -178,7 +178,7 @@ impl Endpoint {
             cookie: s.server_cookie,
         };
 
-        let ident = Ident { required: self.required(), ..ident };
+        let ident = Ident { required: self.required(&policy), ..ident };
         self.v2_control(t, tag::SERVER_IDENT, ident.encode(false))?;
         if let Some(tr) = self.transports.get_mut(&t) {
             tr.session = Some(sid);
@@ -245,7 +245,7 @@ impl Endpoint {
         let policy = self.cfg.policy(c.peer_type);
         let policy = Policy { lossy: policy.lossy || !policy.server, server: true, ..policy };
         let resumes = c.resumes && !policy.lossy;
-        let required = self.cfg.features_required;
+        let required = self.cfg.features_required | policy.features_required;
 
         // MSG_ADDR2 is a v2 matter; v1 peers may lack it.
         let missing = required & !features::MSG_ADDR2 & !c.features;

@@ -170,7 +170,7 @@ impl Endpoint {
             gid,
             global_seq: s.global_seq,
             supported,
-            required: required | MSGR2_REQUIRED,
+            required: required | s.policy.features_required | MSGR2_REQUIRED,
             flags: if s.policy.lossy { FLAG_LOSSY } else { 0 },
             cookie: s.client_cookie,
         };
@@ -205,7 +205,7 @@ impl Endpoint {
             return Err(MsgrError::WrongPeer);
         }
 
-        let missing = (required | MSGR2_REQUIRED) & !i.supported;
+        let missing = (required | s.policy.features_required | MSGR2_REQUIRED) & !i.supported;
         if missing != 0 {
             return Err(MsgrError::MissingFeatures(missing));
         }

@@ -379,6 +379,7 @@ impl Endpoint {
         let Some(tr) = self.transports.get_mut(&t) else { return };
         let Some(s) = tr.session.and_then(|s| self.sessions.get_mut(&s)) else { return };
         tr.last_rx = now;
+        s.sock = s.target.sock;
 
         let want = s.peer_name.kind;
         tr.proto = if s.target.kind == AddrType::Legacy {
@@ -718,6 +719,7 @@ impl Endpoint {
         match &mut tr.proto {
             Proto::V2(v) => {
                 v.set_ready();
+                s.keys = std::mem::take(&mut v.keys);
                 if let Some(p) = v.peer.take() {
                     s.authed = Some(p);
                 }
@@ -726,6 +728,7 @@ impl Endpoint {
                 }
             }
             Proto::V1(v) => {
+                s.keys = v.keys.clone();
                 if let Some(p) = v.peer.take() {
                     s.authed = Some(p);
                 }
@@ -742,6 +745,10 @@ impl Endpoint {
         }
 
         tr.session = Some(sid);
+        if tr.sock.is_some() {
+            s.sock = tr.sock;
+        }
+
         s.transport = Some(t);
         s.state = State::Ready;
         s.ready_since = now;

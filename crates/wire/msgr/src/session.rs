@@ -9,7 +9,8 @@
 //! - `sent` holds, in order, the messages that were written on a stateful session and are not acknowledged.
 //! - A message is delivered only if its number is above `in_seq`.
 
-use crate::auth::AuthedPeer;
+use crate::auth::{AuthedPeer, SessionKeys};
+use core::net::SocketAddr;
 use messages::Message;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -32,11 +33,21 @@ pub struct Policy {
     pub registered: bool,
     /// Messages received under this policy count against the messenger's throttle.
     pub throttled: bool,
+    /// Feature bits that the peer must have, in addition to the messenger's.
+    pub features_required: u64,
 }
 
 impl Policy {
     const fn new(lossy: bool, server: bool, standby: bool, resetcheck: bool) -> Policy {
-        Policy { lossy, server, standby, resetcheck, registered: !lossy, throttled: false }
+        Policy {
+            lossy,
+            server,
+            standby,
+            resetcheck,
+            registered: !lossy,
+            throttled: false,
+            features_required: 0,
+        }
     }
 
     /// We connect; a break ends the session (client to anything, OSD to monitor, heartbeats).
@@ -79,6 +90,12 @@ impl Policy {
         self.throttled = true;
         self
     }
+
+    /// The same policy with required features.
+    pub const fn with_required(mut self, bits: u64) -> Policy {
+        self.features_required = bits;
+        self
+    }
 }
 
 /// Where a session stands.
@@ -111,6 +128,10 @@ pub struct Session {
     pub authed: Option<AuthedPeer>,
     /// Global id that the server gave us (connecting side).
     pub global_id: u64,
+    /// Keys of the current or last transport.
+    pub keys: SessionKeys,
+    /// The peer's end of the current or last socket.
+    pub sock: Option<SocketAddr>,
     /// Our time stamp of the newest acknowledged keepalive.
     pub last_keepalive_ack: Utime,
     /// Where it stands.
@@ -150,6 +171,8 @@ impl Session {
             is_v1: false,
             authed: None,
             global_id: 0,
+            keys: SessionKeys::default(),
+            sock: None,
             last_keepalive_ack: Utime::ZERO,
             state: State::Standby,
             transport: None,

@@ -150,6 +150,8 @@ pub struct V1 {
     pub peer_type: EntityType,
     /// Server side: who the client is; none without authorizer.
     pub peer: Option<AuthedPeer>,
+    /// Keys of the transport.
+    pub keys: SessionKeys,
 }
 
 fn protocol(me: EntityType, peer: EntityType, server: EntityType) -> u32 {
@@ -198,6 +200,7 @@ impl V1 {
             is_stateful: false,
             peer_type: EntityType::default(),
             peer: None,
+            keys: SessionKeys::default(),
         }
     }
 
@@ -476,6 +479,7 @@ impl V1 {
             let key = aes::Aes128::new_from_slice(&keys.session_key).map_err(|_| MsgrError::BadSignature)?;
             self.signer = Some(key);
         }
+        self.keys = keys;
         Ok(())
     }
 

@@ -4,10 +4,11 @@
 use crate::shared::MsgrInner;
 use messages::Message;
 use msgr::Session;
-use msgr::auth::AuthedPeer;
+use msgr::auth::{AuthedPeer, SessionKeys};
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt;
+use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
 use types::{AddrVec, EntityName, EntityType, Utime};
 
@@ -31,8 +32,10 @@ pub(crate) struct ConnInner {
     msgr: Weak<MsgrInner>,
     is_v1: Cell<bool>,
     authed: RefCell<Option<AuthedPeer>>,
+    keys: RefCell<SessionKeys>,
     peer_name: Cell<EntityName>,
     peer_addrs: RefCell<AddrVec>,
+    sock_addr: Cell<Option<SocketAddr>>,
     features: Cell<u64>,
     pub(crate) last_keepalive_ack: Cell<Utime>,
     user: RefCell<Option<Rc<dyn Any>>>,
@@ -48,8 +51,10 @@ impl Connection {
             msgr,
             is_v1: Cell::new(s.is_v1),
             authed: RefCell::new(None),
+            keys: RefCell::new(SessionKeys::default()),
             peer_name: Cell::new(s.peer_name),
             peer_addrs: RefCell::new(s.peer_addrs.clone()),
+            sock_addr: Cell::new(s.sock),
             features: Cell::new(0),
             last_keepalive_ack: Cell::new(Utime::ZERO),
             user: RefCell::new(None),
@@ -67,8 +72,10 @@ impl Connection {
             c.authed.borrow_mut().clone_from(&s.authed);
         }
 
+        c.keys.borrow_mut().clone_from(&s.keys);
         c.peer_name.set(s.peer_name);
         c.peer_addrs.borrow_mut().clone_from(&s.peer_addrs);
+        c.sock_addr.set(s.sock);
         c.features.set(s.features);
         c.throttled.set(s.policy.throttled);
         self.count(|n| n.transports += 1);
@@ -112,6 +119,13 @@ impl Connection {
         m.kick_unless_held();
     }
 
+    /// Queues several messages in order.
+    pub fn send_many(&self, msgs: impl IntoIterator<Item = Message>) {
+        for m in msgs {
+            self.send(m);
+        }
+    }
+
     /// The identity that the peer has proven. `None` before authentication, on sessions that we opened, and
     /// on v1 monitor sessions until [`Connection::set_authed`].
     pub fn peer(&self) -> Option<AuthedPeer> {
@@ -124,7 +138,7 @@ impl Connection {
     }
 
     /// Records the outcome of a login by messages (v1 monitor sessions; renewals on any session).
-    pub fn set_authed(&self, peer: AuthedPeer) {
+    pub fn set_authed(&self, peer: AuthedPeer, keys: SessionKeys) {
         let name = self.0.peer_name.get();
         if name.kind == EntityType::CLIENT && name.num < 0 {
             let name = EntityName::client(peer.global_id);
@@ -135,6 +149,11 @@ impl Connection {
         }
 
         *self.0.authed.borrow_mut() = Some(peer);
+        *self.0.keys.borrow_mut() = keys;
+    }
+
+    pub fn session_keys(&self) -> SessionKeys {
+        self.0.keys.borrow().clone()
     }
 
     /// The name that the peer goes by: its type and number (a client's number is its global id).
@@ -149,6 +168,11 @@ impl Connection {
     /// Addresses that the peer announced (or that we connect to).
     pub fn peer_addrs(&self) -> AddrVec {
         self.0.peer_addrs.borrow().clone()
+    }
+
+    /// The peer's end of the current or last socket.
+    pub fn socket_addr(&self) -> Option<SocketAddr> {
+        self.0.sock_addr.get()
     }
 
     /// True when the session runs over messenger v1.

@@ -96,6 +96,11 @@ impl Messenger {
         self.0.ep.borrow_mut().my_addrs = addrs;
     }
 
+    /// Our name.
+    pub fn my_name(&self) -> EntityName {
+        self.0.ep.borrow().cfg.name
+    }
+
     /// Changes our name (a client learns its number when it authenticates).
     pub fn set_my_name(&self, name: EntityName) {
         self.0.ep.borrow_mut().cfg.name = name;

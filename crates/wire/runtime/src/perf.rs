@@ -128,6 +128,13 @@ impl PerfCounters {
         c
     }
 
+    /// Registers an average of plain values.
+    pub fn average(&self, group: &str, name: &'static str, about: &'static str) -> Average {
+        let c = Average::default();
+        self.show(group, name, about, &c);
+        c
+    }
+
     /// Shows an average of plain values that somebody keeps already.
     pub fn show(&self, group: &str, name: &'static str, about: &'static str, c: &Average) {
         self.put(group, name, about, Slot::Average(c.clone()));

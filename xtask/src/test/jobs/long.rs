@@ -7,6 +7,9 @@ use crate::clients::{ROOTS, Script};
 use crate::{integration, releases, util};
 use anyhow::Context;
 
+/// Long forms that hold a promised time, and so need an idle machine.
+const PROMISE_TIMES: [&str; 2] = ["balancers/traffic", "networks/filters"];
+
 fn scenario(&(name, seconds): &(&str, u32)) -> Job {
     let file = format!("tests/deploy/stories/{name}.py");
     let text = std::fs::read_to_string(util::root().join(&file)).unwrap_or_default();
@@ -23,7 +26,9 @@ fn scenario(&(name, seconds): &(&str, u32)) -> Job {
 fn long_form(&(name, subjects, seconds, cores): &Row) -> Job {
     let file = integration::file_of(name);
     let job = Job::new(name, subjects, "xtask pytest", seconds, cores).args(&[&file]);
-    job.reading(&file).shipped().env("LOLIGO_LONG", "1")
+    let job = job.reading(&file).shipped().after(&["build"]).env("LOLIGO_LONG", "1");
+
+    if PROMISE_TIMES.contains(&name) { job.alone() } else { job }
 }
 
 fn script(name: &str, &(_, subjects, seconds, cores): &Row, script: &Script) -> Job {

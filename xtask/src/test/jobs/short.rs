@@ -30,7 +30,7 @@ fn integration(&(name, folders, subjects, seconds, cores): &Group) -> Job {
 pub fn jobs() -> Vec<Job> {
     let mut jobs = vec![
         Job::compiling("rust", "cargo test --workspace --locked", 500).after(&["build"]).of_tree(),
-        Job::compiling("oracles", "xtask test --oracles", 60)
+        Job::compiling("rust-ignored", "xtask test --ignored", 200)
             .after(&["packages", "build"])
             .reading("crates/"),
         // `cargo xtask check` is these two.

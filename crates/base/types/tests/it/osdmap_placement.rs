@@ -152,7 +152,7 @@ fn random_map(seed: u64) -> OsdMap {
 
 #[test]
 #[ignore = "needs stock's osdmaptool"]
-fn oracle_random_maps_place_as_osdmaptool_does() {
+fn random_maps_place_as_osdmaptool_does() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut total = 0;
     for seed in 0..40 {

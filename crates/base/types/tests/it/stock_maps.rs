@@ -82,7 +82,7 @@ fn garbage<T: Decode + Encode>(bytes: &Bytes) {
 
 #[test]
 #[ignore = "needs stock's monmaptool"]
-fn oracle_monmaptool_prints_the_map_that_we_built() {
+fn monmaptool_prints_the_map_that_we_built() {
     use types::monmap::MonMap;
     use types::{AddrType, AddrVec, EntityAddr, Fsid, Utime};
 

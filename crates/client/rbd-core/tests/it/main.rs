@@ -292,6 +292,7 @@ fn an_image_opens_whenever_it_loses_a_snapshot_and_its_parent() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_copy_and_a_diff_have_what_was_written_and_not_flushed() {
     const OBJECTS: u64 = 400;
     let cluster = FakeCluster::new(3);

@@ -262,6 +262,7 @@ fn for_seeds(count: u64, play: fn(u64)) {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_target_is_like_its_source_while_it_is_written_and_copied() {
     for_seeds(30, |seed| {
         let mut cluster = FakeCluster::new(seed);

@@ -42,6 +42,7 @@ async fn check_writes_beside(image: &Image<FakeCluster>, done: &Cell<u64>, work:
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_guest_writes_during_a_flatten() {
     for seed in 0..4 {
         let cluster = FakeCluster::new(seed);
@@ -61,6 +62,7 @@ fn a_guest_writes_during_a_flatten() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_guest_writes_during_a_sparsify() {
     for seed in 0..4 {
         let cluster = FakeCluster::new(seed);

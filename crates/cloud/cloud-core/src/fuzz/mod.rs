@@ -161,6 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow: CI runs it"]
     fn the_samples_are_what_they_shall_be() {
         token_samples().iter().for_each(|s| fuzz_token(s));
         request_samples().iter().for_each(|s| fuzz_request(s));

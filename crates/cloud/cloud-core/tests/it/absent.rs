@@ -21,6 +21,7 @@ fn has_route(call: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn each_call_of_stock_has_a_route_or_is_declared_absent() {
     let lacking: Vec<_> = stocks_calls().filter(|call| !has_route(call)).collect();
     expect("admin", &lacking, |status| status == 501);
@@ -28,6 +29,7 @@ fn each_call_of_stock_has_a_route_or_is_declared_absent() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn an_absent_family_answers_all_methods_at_all_depths() {
     let families =
         SERVICES.iter().flat_map(|s| s.absent.iter().map(|(path, _)| format!("{}{path}", s.prefix)));
@@ -38,6 +40,7 @@ fn an_absent_family_answers_all_methods_at_all_depths() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn volume_paths_need_no_project() {
     let without = |line: &str| line.replace("/volume/v3/$project/", "/volume/v3/");
     for line in crate::routes::all().iter().filter(|line| line.contains("/volume/v3/$project/")) {

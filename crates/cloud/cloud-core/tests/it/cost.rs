@@ -191,6 +191,7 @@ fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_cloud_of_four_times_the_size_reads_no_more() {
     for ((what, small), (_, large)) in costs(HOSTS).into_iter().zip(costs(4 * HOSTS)) {
         println!("{what}: {small}, {large}");

@@ -122,6 +122,7 @@ fn an_unknown_field_of_an_inner_object_gives_a_finding() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn each_known_loss_is_named() {
     let scrypt = json!({"hash": "$scrypt$ln=20,r=8,p=1$a$b"});
     let delegated = json!({"blob": r#"{"access":"a","secret":"s","app_cred_id":"a"}"#});
@@ -316,6 +317,7 @@ fn a_second_run_names_a_balancer_of_ovn_that_has_come_as_an_amphora() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_second_run_names_what_is_disabled_only_here() {
     const NOTE: &str = "enabled at the source, but disabled here";
 

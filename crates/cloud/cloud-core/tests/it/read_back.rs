@@ -168,6 +168,7 @@ fn is_shown(scene: &Scene, sent: &Value, shown: &Value) -> bool {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn each_field_of_a_request_is_refused_or_reads_back() {
     let documents = SERVICES.iter().map(|service| {
         let newest = service.microversions.map(|all| all.max);

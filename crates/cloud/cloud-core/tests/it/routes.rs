@@ -115,6 +115,7 @@ fn a_reader_reads_and_changes_nothing() {
 
 /// Each id in a path or a body becomes that of the other project's resource, one at a time.
 #[test]
+#[ignore = "slow: CI runs it"]
 fn no_id_of_another_project_is_taken() {
     let names = Scene::default().names;
     let mut lines = Vec::new();
@@ -184,6 +185,7 @@ fn pointers(value: &Value, at: String, out: &mut Vec<String>) {
 /// Each part of each body and query becomes each of these values. One in 53 of all that is tried;
 /// `LOLIGO_LONG=1` tries all.
 #[test]
+#[ignore = "slow: CI runs it"]
 fn no_value_in_a_request_causes_a_panic() {
     let hostile = json!([
         null, true, 0, -1, 33, 129, 65_536, i32::MAX, u32::MAX, i64::MAX, i64::MIN, u64::MAX, 1e308, "",

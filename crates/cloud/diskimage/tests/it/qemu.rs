@@ -86,7 +86,7 @@ const KINDS: &[(Format, &str, bool)] = &[
 
 #[test]
 #[ignore = "needs stock's qemu-img"]
-fn oracle_random_writes_give_the_disk_that_qemu_sees() {
+fn random_writes_give_the_disk_that_qemu_sees() {
     let dir = tempfile::tempdir().unwrap();
     for (seed, (format, options, packs)) in KINDS.iter().enumerate() {
         let mut rng = Rng::new(seed as u64);
@@ -136,7 +136,7 @@ fn contents(rng: &mut Rng) -> Vec<u8> {
 
 #[test]
 #[ignore = "needs stock's qemu-img"]
-fn oracle_converted_disks_come_back_whole() {
+fn converted_disks_come_back_whole() {
     let dir = tempfile::tempdir().unwrap();
     let raw = dir.path().join("raw");
     let path = dir.path().join("image");
@@ -186,7 +186,7 @@ fn with_footer(path: &Path) {
 
 #[test]
 #[ignore = "needs stock's qemu-img"]
-fn oracle_qemu_reads_what_our_writer_writes() {
+fn qemu_reads_what_our_writer_writes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("image");
     for seed in 0..5 {

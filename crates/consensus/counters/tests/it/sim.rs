@@ -62,6 +62,7 @@ fn every_addition_is_made_once() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_state_that_is_cut_off_behind_any_piece_arrives_in_the_end() {
     for (what, harm) in transfers::HARMS {
         let mut piece = 0;
@@ -82,6 +83,7 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn members_that_forget_answers_are_found() {
     let found = (0..50).find_map(|seed| run(seed, true, false).err());
     println!("{found:?}");

@@ -137,6 +137,7 @@ fn undescribed(
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn our_responses_are_as_the_openapi_documents_say() {
     let of_admins = of_admin().map(str::to_owned).chain(Scene::default().of_other_routes());
     let lines =

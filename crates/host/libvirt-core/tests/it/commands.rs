@@ -141,6 +141,7 @@ fn running(fault_profile: FaultProfile) -> World {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn the_contract_holds_whatever_goes_wrong_between() {
     for seed in 0..300 {
         for fault_profile in [FaultProfile::GOOD, FaultProfile::BAD] {

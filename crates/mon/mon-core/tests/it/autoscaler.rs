@@ -149,6 +149,7 @@ fn a_pool_shrinks_only_on_advice_that_has_stood_for_ten_rounds() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn targets_never_flap_nor_pass_the_limit_nor_change_while_degraded() {
     let mut changes = 0;
     for seed in 0..24 {

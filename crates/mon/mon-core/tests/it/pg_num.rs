@@ -181,6 +181,7 @@ fn a_pool_goes_to_256_pgs_and_back_without_a_tick_and_progress_shows_it() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn little_is_misplaced_and_nothing_moves_while_degraded_whatever_happens_when() {
     for seed in 0..12 {
         let mut m = Model::new(seed, 4 + seed as i32 % 4);

@@ -197,6 +197,7 @@ fn the_defaults_of_new_pools_hold_for_the_command_and_for_librados() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn config_set_calls_each_option_ignored_that_the_manual_does_not_describe() {
     let described: Vec<&str> = first_column(OPTIONS_PAGE).collect();
     let mut model = Model::new(0, 0);

@@ -69,6 +69,7 @@ async fn one_request_reads_many_files_and_a_lost_pack_is_stored_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow: CI runs it"]
 async fn a_crash_at_any_step_of_repacking_harms_no_backup() {
     for steps in 0.. {
         let site = Site::new();

@@ -135,6 +135,7 @@ fn a_broken_last_record_ends_the_journal_and_one_before_it_is_an_error() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_damaged_index_is_an_error_at_mount_or_at_use_never_wrong_data() {
     let mut rng = Rng::new(8);
     let mut w = World::new(16 << 20, 1 << 20, small_config());

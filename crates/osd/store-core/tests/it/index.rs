@@ -11,6 +11,7 @@ fn key(n: u64) -> Bytes {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
     let mut rng = Rng::new(21);
     let mut w = World::new(64 << 20, 2 << 20, small_config());

@@ -121,11 +121,13 @@ fn interrupt_purge(command: &'static str, parameters: &[(&str, &str)], purged: u
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_purge_of_a_bucket_that_stops_at_any_step_leaves_only_whole_objects() {
     interrupt_purge("bucket rm", &[("bucket", "first"), ("purge-objects", "true")], 1);
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_purge_of_a_user_that_stops_at_any_step_leaves_only_whole_objects() {
     interrupt_purge("user rm", &[("uid", "alice"), ("purge-data", "true")], 2);
 }

@@ -178,6 +178,7 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn limited_and_expired_keys_are_refused_at_every_operation() {
     // A browser's preflight has no key.
     for operation in OPERATIONS.iter().filter(|operation| operation.method != "OPTIONS") {

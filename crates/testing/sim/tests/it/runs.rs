@@ -5,6 +5,7 @@ use sim::{Inject, Options, guard, run};
 use store_core::Planted;
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn the_same_seed_gives_the_same_trace() {
     for seed in [3, 11].into_iter().step_by(testkit::stride(2)) {
         let a = run(seed, Options::default());
@@ -73,6 +74,7 @@ fn compressed_pools_serve_and_leave_long_writes_to_workers() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn acknowledging_before_the_journal_has_synced_is_found() {
     let bug = Options { inject: Some(Inject::AckBeforeSync), ..Options::default() };
     let found = (1..=40).find(|seed| guard(*seed, bug.clone()).violation.is_some());

@@ -293,6 +293,7 @@ fn a_roll_back_from_anywhere_restores_ceph_also_if_it_is_killed() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn commands_in_any_order_end_in_loligo_or_in_ceph() {
     let mut ends = [0, 0];
     for seed in 0..2000 {

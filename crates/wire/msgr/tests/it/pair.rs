@@ -99,6 +99,7 @@ fn cut_everywhere(auth: AuthKind, stride: usize) {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_cut_at_any_byte_loses_and_repeats_nothing_crc() {
     cut_everywhere(AuthKind::Crc, 1);
 }

@@ -212,6 +212,7 @@ impl Walk {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn each_holder_keeps_its_bytes_through_each_destroying_action() {
     let mut walk = Walk { empty: Site::new(), sites: BTreeMap::new(), findings: Vec::new() };
 
