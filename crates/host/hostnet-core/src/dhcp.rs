@@ -403,7 +403,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow: CI runs it"]
     fn the_samples_are_what_they_shall_be() {
         samples().iter().for_each(|s| fuzz(s));
     }

@@ -474,7 +474,6 @@ fn no_fault_loses_a_disk_or_passes_for_a_backup() {
 }
 
 #[test]
-#[ignore = "slow: CI runs it"]
 fn each_planted_bug_is_found() {
     for (bug, invariant) in [
         (Bug::TrustIndex, "cannot be restored"),

@@ -87,7 +87,7 @@ fn what_each_service_has_acknowledged_survives_kill_9_of_all_daemons() {
     cloud.wait_for_server(&server, "ACTIVE");
 
     let backups = cluster.json("backup list --store near --json");
-    let backup = backups["backups"][0]["id"].as_str().unwrap();
+    let backup = backups[0]["id"].as_str().unwrap();
     cluster.run(&format!("backup restore {backup} --store near --to disks/restored"));
     assert!(export(&cluster, "disks/restored") == disk, "the backup has other bytes");
 }
