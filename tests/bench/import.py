@@ -12,9 +12,8 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, "tests")
-from harness.cluster import Cluster  # noqa: E402
-from harness.mock_site import IMPORT, Site, Target  # noqa: E402
+from harness.cluster import Cluster
+from harness.mock_site import IMPORT, Site, Target
 
 HOME, ROUNDS = Path(sys.argv[1]), 3
 

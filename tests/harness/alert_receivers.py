@@ -3,7 +3,6 @@
 import http.server
 import json
 import os
-import socket
 import ssl
 import subprocess
 import threading
@@ -17,7 +16,7 @@ from typing import Any, NamedTuple
 from harness.built import LOLIGO
 from harness.cloud import Json
 from harness.cluster import loligo
-from harness.process import Background, Word, run
+from harness.process import Background, Word, free_port, run
 from harness.wait import wait_until
 
 
@@ -114,8 +113,7 @@ class Alertmanager:
         config = {"route": route, "receivers": [{"name": "mock", "webhook_configs": [webhook]}]}
         (background.folder / "alertmanager.yml").write_text(json.dumps(config))
 
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.address = f"127.0.0.1:{free.getsockname()[1]}"
+        self.address = f"127.0.0.1:{free_port()}"
         self.url = f"http://{self.address}/api/v2/alerts"
         self.start()
 

@@ -5,7 +5,6 @@ import http.client
 import io
 import json
 import os
-import re
 import ssl
 import urllib.parse
 from collections.abc import Mapping
@@ -113,19 +112,6 @@ class Login:
 
     def openstack(self, *words: Word) -> str:
         """What a command of stock's client prints. It must succeed."""
-        code, printed = self._run_openstack(*words)
-        assert not code, f"openstack {words}: {printed}"
-        return printed
-
-    def openstack_json(self, *words: Word) -> Any:
-        return json.loads(self.openstack(*words, "-f", "json"))
-
-    def openstack_refuses(self, pattern: str, *words: Word) -> None:
-        code, printed = self._run_openstack(*words)
-        assert code, f"openstack {words} succeeded: {printed}"
-        assert re.search(pattern, printed)
-
-    def _run_openstack(self, *words: Word) -> tuple[Any, str]:
         # In this process, because loading the client takes a second.
         from openstackclient import shell
 
@@ -136,4 +122,8 @@ class Login:
             except SystemExit as end:
                 code = end.code
 
-        return code, printed.getvalue()
+        assert not code, f"openstack {words}: {printed.getvalue()}"
+        return printed.getvalue()
+
+    def openstack_json(self, *words: Word) -> Any:
+        return json.loads(self.openstack(*words, "-f", "json"))

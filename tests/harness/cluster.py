@@ -66,10 +66,6 @@ class Cluster:
     def query(self, *words: Word) -> Any:
         return json.loads(self.ceph(*words, "--format", "json"))
 
-    def ask_daemon(self, daemon: str, *words: Word) -> Any:
-        """The answer of a daemon's admin socket."""
-        return json.loads(self.ceph("daemon", self.dir / "run" / f"{daemon}.asok", *arguments(*words)))
-
     def health_checks(self) -> dict[str, list[str]]:
         """The lines of each check."""
         checks = self.query("health detail")["checks"]

@@ -13,7 +13,7 @@ import socket
 import subprocess
 from pathlib import Path
 
-from harness.process import Word, run
+from harness.process import Word, free_port, run
 from harness.wait import wait_until
 
 SUFFIX = "dc=example,dc=com"
@@ -31,11 +31,6 @@ def make_certificate(folder: Path) -> None:
         "-CA", folder / "corp-ca.pem", "-CAkey", folder / "ca.key", "-out", folder / "server.pem",
         "-addext", "basicConstraints=CA:false", "-addext", "subjectAltName=IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3")
     (folder / "ldap-password").write_text(READER_PASSWORD + "\r\n")
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return probe.getsockname()[1]
 
 
 def ldif(dn: str, **attributes: str | bytes | list[str]) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+import rados
 
 from harness.cloud import Login
 from harness.cluster import Cluster
@@ -69,6 +70,13 @@ def pool(cluster: Cluster, name: str) -> Iterator[str]:
     cluster.create_pool(name)
     yield name
     cluster.remove_pool(name)
+
+
+@pytest.fixture
+def ioctx(pool: str) -> Iterator[rados.Ioctx]:
+    """That pool, opened by stock's librados."""
+    with rados.Rados(conffile="") as client, client.open_ioctx(pool) as ioctx:
+        yield ioctx
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ import contextlib
 import os
 import re
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -96,6 +97,11 @@ def live_bytes(pid: int) -> int:
                 return int.from_bytes(descriptor.read_bytes()[:8], sys.byteorder, signed=True)
 
     raise LookupError(f"process {pid} does not count its heap")
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        return probe.getsockname()[1]
 
 
 class Background:

@@ -17,7 +17,7 @@ from botocore.exceptions import ClientError
 from harness.built import LOLIGO
 from harness.cloud import Login
 from harness.cluster import loligo
-from harness.process import Word, arguments
+from harness.process import Word, arguments, free_port
 from harness.wait import LIMIT_SECONDS, wait_until
 
 # An access key, its secret, and a session's token if it has one.
@@ -91,11 +91,6 @@ def remove_master_keys() -> None:
     for key in json.loads(loligo("ceph config-key ls")):
         if key.startswith("s3/"):
             loligo("ceph config-key rm", key)
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return probe.getsockname()[1]
 
 
 class Gateway:

@@ -14,8 +14,8 @@ from pathlib import Path
 from o_http import same, wait
 
 from harness.corp import LOCK, OPENLDAP, V3, Operator
-from harness.directories import PASSWORD, READER_PASSWORD, SUFFIX, Slapd, free_port, ldif, make_certificate
-from harness.process import run
+from harness.directories import PASSWORD, READER_PASSWORD, SUFFIX, Slapd, ldif, make_certificate
+from harness.process import free_port, run
 
 FOLDER, SCRATCH = map(Path, sys.argv[1:])
 make_certificate(SCRATCH)

@@ -11,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import BotoCoreError
 
-from harness.s3 import Gateway, admin, client, free_port
+from harness.process import free_port
+from harness.s3 import Gateway, admin, client
 from harness.s3_webhooks import Topic, Webhook
 from harness.wait import wait_for, wait_until
 

@@ -3,7 +3,6 @@
 import collections
 import contextlib
 import ipaddress
-import os
 import random
 import signal
 

@@ -5,19 +5,12 @@ import os
 import signal
 
 import pytest
-import rados
 
 from harness.cluster import loligo
 from harness.process import run, run_bytes
 from harness.wait import wait_for, wait_until
 
 MIB = 1 << 20
-
-
-@pytest.fixture
-def ioctx(pool):
-    with rados.Rados(conffile="") as client, client.open_ioctx(pool) as ioctx:
-        yield ioctx
 
 
 def fill(ioctx, numbers):

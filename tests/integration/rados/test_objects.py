@@ -12,12 +12,6 @@ from harness.process import refused, run, run_bytes
 from harness.wait import LIMIT_SECONDS
 
 
-@pytest.fixture
-def ioctx(pool):
-    with rados.Rados(conffile="") as client, client.open_ioctx(pool) as ioctx:
-        yield ioctx
-
-
 def test_an_object_is_stored_with_its_attributes_and_removed(pool):
     tool = f"rados -p {pool}"
     data = os.urandom(5_000_001)

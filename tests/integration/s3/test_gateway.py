@@ -14,7 +14,8 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from harness.cluster import loligo, loligo_refuses
-from harness.s3 import Gateway, admin, assert_clean, client, default_keys, default_url, free_port, refused, remove_master_keys
+from harness.process import free_port
+from harness.s3 import Gateway, admin, assert_clean, client, default_keys, default_url, refused, remove_master_keys
 from harness.wait import wait_until
 
 LARGE = os.urandom(5 << 20)

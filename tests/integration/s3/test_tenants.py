@@ -8,7 +8,8 @@ import requests
 
 from harness.cloud import Login
 from harness.cluster import loligo, loligo_refuses
-from harness.s3 import Gateway, admin, client, default_keys, default_url, free_port, new_ec2_user, refused, remove_master_keys
+from harness.process import free_port
+from harness.s3 import Gateway, admin, client, default_keys, default_url, new_ec2_user, refused, remove_master_keys
 from harness.wait import wait_for
 
 LOGO = bytes(2000)

@@ -10,7 +10,7 @@ from aiosmtpd.smtp import AuthResult
 
 from harness.built import LOLIGO
 from harness.cluster import loligo, loligo_refuses
-from harness.process import run
+from harness.process import free_port, run
 from harness.wait import LIMIT_SECONDS, wait_for, wait_until
 
 OPS = "ops@example.org"
@@ -35,8 +35,7 @@ class Server:
         tls.load_cert_chain("own.pem", "own.key")
         options = {"smtp": {"tls_context": tls}, "smtps": {"ssl_context": tls}, "smtp+plain": {}}[scheme]
 
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
+        port = free_port()
         self.url = f"{scheme}://127.0.0.1:{port}"
         self.controller = Controller(
             self, "127.0.0.1", port, ready_timeout=LIMIT_SECONDS, authenticator=self.log_in, auth_require_tls=False, **options
