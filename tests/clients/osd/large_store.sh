@@ -2,11 +2,12 @@
 # An OSD of 15 TiB with more and more extents: the reads of its mount do not grow with them, and under random
 # reads and writes all over them its memory stays within the target. MILLIONS lists the numbers of extents.
 # loligo-only
+# needs-example: sim fill-store
 # shellcheck source=tests/clients/mon/support/lib.sh
 . "$(dirname "$0")/../mon/support/lib.sh"
 
 target_mib=${TARGET_MIB:-896}
-fill=${FILL_STORE:-$(dirname "$LOLIGO")/../debug/examples/fill-store}
+fill=${FILL_STORE:-$EXAMPLES/fill-store}
 our up --dir "$D" --osds 1 --osd-size 15T >"$T/up.log" 2>&1 || die "loligo up: $(cat "$T/up.log")"
 our ceph config set osd osd_memory_target "${target_mib}M"
 our ceph osd set noscrub 2>/dev/null

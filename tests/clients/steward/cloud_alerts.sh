@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A host's missing bridge and an agent with an unknown secret raise alerts. Schedules take names of the cloud.
 # loligo-only
-# needs-debian: openssl python3-aiosmtpd
+# needs-debian: openssl
 # limit-seconds: 300
 [ -n "${HAS_NETWORK:-}" ] || HAS_NETWORK=1 exec unshare --net --pid --kill-child --mount-proc bash "$0"
 # shellcheck source=tests/clients/lib.sh
