@@ -16,6 +16,16 @@ use std::time::{Duration, Instant};
 
 const LIMIT_SECONDS: u64 = 240;
 
+/// Released scripts whose tests in `tests/integration` have another name.
+const MOVED: [(&str, &str); 6] = [
+    ("cloud/balancers/amphora", "balancers/amphora"),
+    ("cloud/balancers/https", "balancers/https"),
+    ("cloud/balancers/traffic", "balancers/traffic"),
+    ("cloud/filters", "networks/filters"),
+    ("cloud/networks", "networks/networks"),
+    ("cloud/random_networks", "networks/random_networks"),
+];
+
 /// Makes something that scripts need, and answers where it is.
 type Fetch = fn() -> anyhow::Result<PathBuf>;
 
@@ -314,6 +324,12 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let short = util::take_flag(&mut args, "--ci");
 
     let only = util::take_value(&mut args, "--release")?.map(|name| releases::select(&name)).transpose()?;
+    for name in &mut args {
+        if let Some((_, test)) = MOVED.iter().find(|(script, _)| script == name) {
+            *name = test.to_string();
+        }
+    }
+
     let tests: Vec<String> = args.extract_if(.., |name| integration::has_test(name)).collect();
     if !tests.is_empty() {
         ensure!(kind == Kind::Loligo, "--stock runs only scripts, and {} is a test of pytest", tests[0]);

@@ -59,7 +59,16 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     pytest.env("GUEST_KERNEL", packages::guest_kernel()?);
     pytest.env("BROWSER_PYTHON", packages::browser_python()?);
 
-    pytest.args(["-m", "pytest", "-c", "tests/pytest.ini", "-o", &format!("testpaths={FOLDER}")]);
+    pytest.args([
+        "-m",
+        "pytest",
+        "-c",
+        "tests/pytest.ini",
+        "--rootdir",
+        ".",
+        "-o",
+        &format!("testpaths={FOLDER}"),
+    ]);
     let status = pytest.args(["--verbose", "--durations=10"]).args(&args).status()?;
     ensure!(status.success(), "pytest failed: {status}");
     Ok(())

@@ -47,7 +47,7 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
         [flag, tier] if flag == "--packages" && tier == "--long" => install(&Script::all()?)?,
         [flag] if flag == "--guest-packages" => println!("{}", guest_packages::apt_config()?.display()),
         [flag] if flag == "--lab" => integration::build_lab()?,
-        [flag] if flag == "--sims" => println!("{}", sim::build_optimized()?.display()),
+        [flag] if flag == "--sims" => sim::build_all()?,
         [flag] if flag == "--horizon" => packages::ensure(packages::HORIZON)?,
         [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
         [flag, name] if flag == "--root" => println!("{}", clients::fetch(name)?.display()),

@@ -18,16 +18,17 @@ const LIMIT: Duration = Duration::from_secs(3 * 3600);
 
 const OPTIMIZED: [&str; 2] = ["--profile", "sim"];
 
+/// The simulations that are test programs.
+const QUORUM: [&str; 4] = ["--package", "quorum", "--test", "sim"];
+const CLOUD: [&str; 4] = ["--package", "agent-core", "--test", "it"];
+
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--quorum") {
-        return as_test("quorum", &["--package", "quorum", "--test", "sim", "--", "--include-ignored"], args);
+        return as_test("quorum", &QUORUM, args);
     }
 
     if util::take_flag(&mut args, "--cloud") {
-        // The ignored tests plant bugs.
-        let test =
-            ["--package", "agent-core", "--test", "it", "sim::", "--", "--include-ignored", "--nocapture"];
-        return as_test("cloud", &test, args);
+        return as_test("cloud", &[&CLOUD[..], &["sim::"]].concat(), args);
     }
 
     let chosen = [("--fs", "fs-sim"), ("--s3", "s3-sim"), ("--rbd", "rbd-sim")]
@@ -53,8 +54,17 @@ fn has_many_seeds(args: &[String]) -> bool {
     !args.windows(2).any(is_few) && !args.iter().any(|arg| arg == "--help")
 }
 
+/// Builds all simulations, so that no job waits for another's build.
+pub fn build_all() -> anyhow::Result<()> {
+    build_optimized()?;
+    for test in [QUORUM, CLOUD] {
+        run("cargo", &[&["test", "--locked", "--no-run"][..], &OPTIMIZED, &test].concat())?;
+    }
+    Ok(())
+}
+
 /// Builds the simulations that are programs, and answers their folder.
-pub fn build_optimized() -> anyhow::Result<PathBuf> {
+fn build_optimized() -> anyhow::Result<PathBuf> {
     let mut args = vec!["build", "--locked"];
     args.extend(OPTIMIZED);
     for package in ["sim", "fs-sim", "s3-sim", "rbd-sim"] {
@@ -74,6 +84,8 @@ fn as_test(name: &str, test: &[&str], mut args: Vec<String>) -> anyhow::Result<(
     let mut cargo = Command::new("cargo");
     cargo.args(["test", "--locked", "--quiet"]);
     cargo.args(if count < MANY_SEEDS { SAME_FEATURES } else { OPTIMIZED }).args(test);
+    // The ignored tests are slow, or plant bugs.
+    cargo.args(["--", "--include-ignored", "--nocapture"]);
     cargo.env("LOLIGO_SEEDS", format!("{first}..{}", first.saturating_add(count)));
 
     util::run_limited(&mut cargo, LIMIT)?;

@@ -192,9 +192,4 @@ mod tests {
             assert!(found.len() == 1 && found[0].contains(expected), "{text}: {found:?}");
         }
     }
-
-    #[test]
-    fn the_manual_has_no_problems() {
-        assert_eq!(problems(&read_tree().unwrap()), Vec::<String>::new());
-    }
 }

@@ -7,13 +7,15 @@ use crate::git;
 use crate::releases::SAVED_VERDICTS;
 
 /// The beginnings of paths that nearly every job depends on.
-const SHARED: [&str; 8] = [
+const SHARED: [&str; 10] = [
+    ".cargo/",
     "Cargo.",
     "crates/api/",
     "crates/base/",
     "crates/wire/",
     "tests/clients/lib.sh",
     "tests/clients/o_http.py",
+    "tests/conftest.py",
     "tests/harness/",
     "xtask/",
 ];

@@ -13,6 +13,7 @@ pub mod supervise;
 mod unit;
 pub mod verdicts;
 
+use crate::build::Profile;
 use crate::{util, workspace};
 use anyhow::ensure;
 use changes::Changes;
@@ -117,6 +118,9 @@ fn choose(tier: Tier, all: &[Job], flags: &Flags, subjects: &[String]) -> anyhow
 }
 
 fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()> {
+    let is_dist = Profile::Dist.unless_chosen()? == Profile::Dist;
+    ensure!(tier != Tier::Gate || is_dist, "a release tests the dist build: unset LOLIGO_PROFILE");
+
     let all = jobs::of(tier)?;
     let wanted = choose(tier, &all, flags, subjects)?;
     let jobs = selection::with_prerequisites(all, |job| wanted.contains(&job.name));
@@ -131,6 +135,7 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
 
     let start = Instant::now();
     let mut recorder = Recorder::new(tier)?;
+    recorder.look_for_edits()?;
     let outcomes = queue::run(&jobs, |job, outcome| recorder.record(job, outcome))?;
     report::report(outcomes, start.elapsed())
 }

@@ -150,6 +150,11 @@ impl Verdicts {
 
         let release = releases::find("last")?.context("there is no release")?;
         let released = read_file(&release.folder().join("verdicts.tsv"))?;
+
+        // What passed for the last release says nothing about the next.
+        let released_at = released.iter().map(|verdict| verdict.ended).max().unwrap_or(0);
+        all.retain(|verdict| verdict.ended > released_at);
+
         Ok(Verdicts { all, released, mends: BTreeMap::new() })
     }
 
@@ -162,12 +167,12 @@ impl Verdicts {
         self.last(&job.name)?.failure()
     }
 
-    /// When a job last passed, in Unix time. Zero if it never has, or has failed since.
+    /// When a job last passed, in Unix time. Zero if it has failed since, and one if it has never run.
     pub fn passed_at(&self, job: &Job) -> u64 {
         match self.last(&job.name) {
             Some(last) if last.failure().is_some() => 0,
             Some(last) => last.ended,
-            None => self.released.iter().filter(|v| v.job == job.name).map(|v| v.ended).max().unwrap_or(0),
+            None => self.released.iter().filter(|v| v.job == job.name).map(|v| v.ended).max().unwrap_or(1),
         }
     }
 
@@ -209,14 +214,21 @@ pub struct Recorder {
 impl Recorder {
     /// For a run that starts now.
     pub fn new(tier: Tier) -> anyhow::Result<Recorder> {
-        let commit = git::head()?;
-        let was_edited = !Changes::since(&commit)?.is_empty();
-        Ok(Recorder { tier, commit, earlier: Verdicts::read()?, was_edited })
+        Ok(Recorder { tier, commit: git::head()?, earlier: Verdicts::read()?, was_edited: false })
+    }
+
+    /// Says so once if the work tree differs from the commit.
+    pub fn look_for_edits(&mut self) -> anyhow::Result<()> {
+        if !self.was_edited && !Changes::since(&self.commit)?.is_empty() {
+            println!("the tree differs from {}: from here on, no job gets a verdict", self.commit);
+            self.was_edited = true;
+        }
+        Ok(())
     }
 
     /// Notes how a job has ended. A run in an edited tree says nothing about the commit.
     pub fn record(&mut self, job: &Job, outcome: &Outcome) -> anyhow::Result<()> {
-        self.was_edited = self.was_edited || !Changes::since(&self.commit)?.is_empty();
+        self.look_for_edits()?;
         if self.was_edited || job.is_preparation() || outcome.ending == Ending::NotRun {
             return Ok(());
         }
@@ -287,7 +299,7 @@ mod tests {
 
         let passed_at =
             ["sim", "fuzz", "torture", "guest"].map(|name| known.passed_at(&job(Tier::Long, name)));
-        assert_eq!(passed_at, [0, 20, 5, 0]);
+        assert_eq!(passed_at, [0, 20, 5, 1]);
     }
 
     #[test]

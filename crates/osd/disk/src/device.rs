@@ -329,9 +329,9 @@ pub mod tests {
     use super::*;
     use std::path::PathBuf;
 
-    /// A folder beside the test's program: `/tmp` may be in memory.
+    /// `/tmp` may be in memory, and so may a clone in it.
     pub fn folder_on_disk() -> tempfile::TempDir {
-        tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap()
+        tempfile::tempdir_in("/var/tmp").unwrap()
     }
 
     /// The bytes of [`cold_file`] at a place.

@@ -257,7 +257,7 @@ fn a_long_read_is_checked_piece_by_piece_and_names_the_first_bad_unit() {
 
 /// A mounted store on a disk (`/tmp` may be in memory), with objects of `len` bytes that only the device has.
 fn cold_store(objects: u32, len: usize, io_uring: bool) -> (TempDir, DiskOptions, DiskStore) {
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let folder = tempfile::tempdir_in("/var/tmp").unwrap();
     let opts = DiskOptions { io_uring, trim_interval: Duration::ZERO, ..options(&folder) };
     DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
 

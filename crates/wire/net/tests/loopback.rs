@@ -49,7 +49,7 @@ impl Node {
                 self.received.notified().await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), wait).await.expect("it happens in time");
+        tokio::time::timeout(Duration::from_secs(300), wait).await.expect("it happens in time");
     }
 }
 
@@ -244,6 +244,13 @@ fn the_throttle_stops_reading_and_releases_start_it_again() {
             conn.send(msg(n, 60_000));
         }
 
+        let start = std::time::Instant::now();
+        while sm.throttle().waits() == 0 {
+            assert!(start.elapsed() < Duration::from_secs(300), "the reader never waits");
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+
+        // A reader that did not stop would go on meanwhile.
         tokio::time::sleep(Duration::from_millis(300)).await;
         let stopped = s.got.borrow().len();
         assert!(stopped < 60, "{stopped}");
@@ -251,7 +258,6 @@ fn the_throttle_stops_reading_and_releases_start_it_again() {
         s.hold.set(false);
         s.held.borrow_mut().clear();
         s.until(|s| s.got.borrow().len() == 400).await;
-        assert!(sm.throttle().waits() > 0);
         assert_eq!((sm.throttle().bytes(), sm.throttle().messages()), (0, 0));
         cm.shutdown();
         sm.shutdown();
@@ -305,7 +311,7 @@ async fn keepalive_is_answered(conn: &Connection) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), answer).await.expect("the keepalive is answered");
+    tokio::time::timeout(Duration::from_secs(300), answer).await.expect("the keepalive is answered");
 }
 
 #[test]

@@ -186,6 +186,12 @@ impl Job {
         self.isolated().after(&["guest-packages"]).env("APT_CONFIG", &config.to_string_lossy()).memory(1200)
     }
 
+    /// Beside another such job, it would use up its time limit waiting for the lock of cargo's folder.
+    pub(super) fn with_cargos_lock(mut self) -> Job {
+        self.needs.exclusive = Some("cargo");
+        self
+    }
+
     /// Its hosts have their disks in memory, and udev's events are the whole machine's.
     pub(super) fn in_lab(mut self) -> Job {
         self.needs.exclusive = Some("lab");
@@ -193,7 +199,7 @@ impl Job {
     }
 }
 
-/// A wrong name is refused before any job is made.
+/// A wrong name is refused before any job runs.
 pub(super) fn shipped_profile() -> Profile {
     Profile::Dist.unless_chosen().unwrap_or(Profile::Dist)
 }

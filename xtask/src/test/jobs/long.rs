@@ -19,7 +19,12 @@ fn scenario(&(name, seconds): &(&str, u32)) -> Job {
     }
 
     let runs_alone = text.lines().any(|line| line == "# runs-alone");
-    job.sharing(!runs_alone).reading("tests/deploy/run.py").reading(&file).shipped().in_lab()
+    job.sharing(!runs_alone)
+        .reading("tests/deploy/run.py")
+        .reading("tests/deploy/lab.py")
+        .reading(&file)
+        .shipped()
+        .in_lab()
 }
 
 /// The long form of a file of `tests/integration`.
@@ -107,6 +112,7 @@ pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
     let soak = Job::new("soak", PROGRAM, &format!("xtask soak --minutes 30 --seed {first_seed}"), 2300, 2.0)
         .after(&[&build_of(&last.number)])
         .reading("tests/deploy/soak/")
+        .reading("tests/deploy/stories/soak.py")
         .shipped()
         .in_lab()
         .alone();

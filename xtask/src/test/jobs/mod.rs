@@ -8,7 +8,6 @@ mod scripts;
 mod short;
 mod simulations;
 
-use crate::build::Profile;
 use crate::{git, releases};
 use anyhow::{Context, ensure};
 pub use job::{Job, Tier};
@@ -36,14 +35,16 @@ fn of_gate() -> anyhow::Result<Vec<Job>> {
         ensure!(jobs.iter().any(|job| job.name == *name), "xtask/release-list.txt names no job: {name}");
     }
 
+    for job in jobs.iter_mut().filter(|job| job.is_called("bench")) {
+        job.is_on_request = true;
+    }
+
     jobs.retain(|job| job.is_on_request || names.contains(&job.name));
     Ok(jobs)
 }
 
 /// The jobs of a tier. Each stands behind those that it comes after.
 pub fn of(tier: Tier) -> anyhow::Result<Vec<Job>> {
-    Profile::Dist.unless_chosen()?;
-
     let mut jobs = preparation::jobs(tier)?;
     jobs.extend(match tier {
         Tier::Short => short::jobs(),

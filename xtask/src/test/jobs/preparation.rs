@@ -24,7 +24,7 @@ pub fn jobs(tier: Tier) -> anyhow::Result<Vec<Job>> {
         Job::new("packages", "", &format!("xtask build --packages{long}"), 90, 0.6),
         Job::compiling("build", "xtask build", 600).env("LOLIGO_PROFILE", "dev"),
         build_dist,
-        Job::compiling("build-sims", "xtask build --sims", 700),
+        Job::compiling("build-sims", "xtask build --sims", 1400),
         Job::compiling("build-baseline", "xtask build --released last --dist", 1900),
         Job::compiling("cargo-install", "cargo install --locked --force --root target/install --git", 1800)
             .args(&[&repository, "loligo"]),

@@ -1,6 +1,7 @@
 //! The jobs of the short tier.
 
 use super::job::Job;
+use std::time::Duration;
 
 /// A run of pytest, whose tests share a cluster: its name, its folders of `tests/integration`, its subjects,
 /// and its seconds and cores.
@@ -19,6 +20,9 @@ pub const GROUPS: &[Group] = &[
 
 fn integration(&(name, folders, subjects, seconds, cores): &Group) -> Job {
     let mut job = Job::new(&format!("integration/{name}"), subjects, "xtask pytest", seconds, cores).built();
+    // pytest's own limit comes first, and says where a test hangs.
+    job.limit += Duration::from_secs(1800);
+
     for folder in folders.split(' ') {
         let path = format!("tests/integration/{folder}/");
         job = job.args(&[&path]).reading(&path);
@@ -29,13 +33,18 @@ fn integration(&(name, folders, subjects, seconds, cores): &Group) -> Job {
 
 pub fn jobs() -> Vec<Job> {
     let mut jobs = vec![
-        Job::compiling("rust", "cargo test --workspace --locked", 500).after(&["build"]).of_tree(),
-        Job::compiling("rust-ignored", "xtask test --ignored", 200)
+        // Its daemons would starve at the priority of a build.
+        Job::compiling("rust", "cargo test --workspace --locked", 500).after(&["build"]).of_tree().alone(),
+        Job::new("rust-ignored", "", "xtask test --ignored", 300, 1.5)
             .after(&["packages", "build"])
+            .with_cargos_lock()
             .reading("crates/"),
         // `cargo xtask check` is these two.
         Job::new("lint", "", "xtask check --no-clippy", 200, 1.0).after(&["packages"]).of_tree(),
-        Job::compiling("clippy", "xtask check --clippy", 400).after(&["build"]).reading("crates/"),
+        Job::compiling("clippy", "xtask check --clippy", 400)
+            .after(&["build"])
+            .with_cargos_lock()
+            .reading("crates/"),
         Job::new("demo", "cloud host tools", "xtask demo", 120, 0.8).built().with_guests(),
     ];
 

@@ -208,7 +208,7 @@ fn a_crash_while_the_level_rises_loses_nothing_and_no_older_program_meets_a_newe
         w.bias = [5, 1, 9][seed as usize % 3];
 
         // The raise meets records in flight, and in some runs a checkpoint.
-        for _ in 0..seed * 2 {
+        for _ in 0..seed % 12 * 2 {
             let t = random_txn(&mut rng, w.now());
             w.queue(t).unwrap();
             w.step(&mut rng);

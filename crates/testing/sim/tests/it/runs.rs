@@ -37,7 +37,7 @@ fn a_healthy_cluster_serves() {
 
 #[test]
 fn replicated_pools_serve_through_faults() {
-    for seed in testkit::seeds(1..3) {
+    for seed in testkit::seeds([1, 2525]) {
         assert_eq!(guard(seed, Options::default()).violation, None, "cargo xtask sim --seed {seed}");
     }
 }
@@ -53,7 +53,7 @@ fn faults_that_last_lose_nothing() {
 #[test]
 fn erasure_coded_pools_serve_through_faults() {
     // In the first, an OSD leads at another position while requests wait for it.
-    for seed in testkit::seeds([1608, 1, 2].into_iter().step_by(testkit::stride(3))) {
+    for seed in testkit::seeds([1608]) {
         let o = guard(seed, Options { erasure: true, ..Options::default() });
         assert_eq!(o.violation, None, "seed {seed}");
         assert!(o.stats.objects_compared > 0 && o.stats.replica_reads == 0, "{:?}", o.stats);

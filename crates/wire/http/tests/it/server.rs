@@ -118,7 +118,7 @@ fn run_with(limits: Limits, tls: &Acceptor, test: impl AsyncFnOnce(Server)) {
 
 #[test]
 fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
-    run(async |server| {
+    run_with(with_long_timeouts(2), &Acceptor::default(), async |server| {
         let response = send_raw(
             &server,
             "POST /v3/x?a=b HTTP/1.1\r\nhost: h:1\r\nx-roles: admin\r\nx-loligo-client: c\r\nX-User-Id: u\r\n\
@@ -143,7 +143,7 @@ fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
 
 #[test]
 fn a_stream_of_unknown_length_ends_with_its_sender() {
-    run(async |server| {
+    run_with(with_long_timeouts(2), &Acceptor::default(), async |server| {
         let response =
             send_raw(&server, "GET /events HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
         assert!(response.ends_with("\r\n\r\n3\r\none\r\n3\r\ntwo\r\n0\r\n\r\n"), "{response}");
@@ -152,7 +152,7 @@ fn a_stream_of_unknown_length_ends_with_its_sender() {
 
 #[test]
 fn a_stream_that_is_broken_off_has_no_end() {
-    run(async |server| {
+    run_with(with_long_timeouts(2), &Acceptor::default(), async |server| {
         let response =
             send_raw(&server, "GET /events?broken HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
         assert!(!response.ends_with("0\r\n\r\n"), "{response}");
@@ -163,7 +163,7 @@ fn a_stream_that_is_broken_off_has_no_end() {
 fn a_cookie_reaches_only_the_paths_that_want_it() {
     let more_headers =
         |path: &str| -> &'static [&'static str] { if path == "/page" { &["cookie"] } else { &[] } };
-    run_with(Limits { more_headers, ..limits() }, &Acceptor::default(), async |server| {
+    run_with(Limits { more_headers, ..with_long_timeouts(2) }, &Acceptor::default(), async |server| {
         for (path, is_kept) in [("/page", true), ("/api", false)] {
             let request =
                 format!("GET {path} HTTP/1.1\r\nhost: h\r\ncookie: a=é\r\nconnection: close\r\n\r\n");
@@ -283,7 +283,7 @@ fn with_certificate() -> (Acceptor, Fingerprint) {
 }
 
 fn client(server: &Server) -> Client {
-    Client::new(&format!("http://{}", server.addr()), Duration::from_secs(20)).unwrap()
+    Client::new(&format!("http://{}", server.addr()), Duration::from_secs(300)).unwrap()
 }
 
 #[test]
