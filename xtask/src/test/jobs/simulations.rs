@@ -23,6 +23,7 @@ const MODELS: &[(&str, &str, &str, u64, u32)] = &[
     ("model/store", "osd", "store-core", 10, 100),
     ("model/counters", "consensus", "counters", 300, 120),
     ("model/mds", "fs", "mds-core mds-store", 30, 60),
+    ("model/takeover", "tools", "takeover-core -- copies::", 300, 40),
     ("model/rbd", "client", "rbd-core -- migration:: mirror:: failover::", 25, 100),
 ];
 

@@ -27,6 +27,7 @@ fn of_identity() -> impl Iterator<Item = String> {
 
 /// Every eleventh request is tried; `LOLIGO_LONG=1` tries all.
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_projects_admin_gets_what_a_member_gets() {
     // The scene leads administrators to the agents' routes with an agent's secret.
     let own: Vec<String> = crate::routes::all().into_iter().filter(|l| !l.contains("/agents/")).collect();

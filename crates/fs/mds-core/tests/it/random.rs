@@ -166,7 +166,7 @@ fn run(seed: u64) {
 
 #[test]
 fn nonsense_neither_crashes_the_rank_nor_stalls_others() {
-    for seed in testkit::seeds(0..30) {
+    for seed in testkit::seeds(0..10) {
         println!("seed {seed}");
         run(seed);
     }

@@ -236,7 +236,7 @@ impl Run {
 
 #[test]
 fn random_transactions_survive_crashes_at_any_point() {
-    for seed in testkit::seeds(0..6) {
+    for seed in testkit::seeds(0..3) {
         println!("seed {seed}");
         let mut run = Run::new(seed);
         run.run(400);

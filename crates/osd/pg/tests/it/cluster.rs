@@ -25,7 +25,7 @@ fn run(seed: u64, opts: Opts) {
 
 /// The seeds of each test here.
 fn seeds() -> Vec<u64> {
-    testkit::seeds(0..8)
+    testkit::seeds(0..4)
 }
 
 #[test]

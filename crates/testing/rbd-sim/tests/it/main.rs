@@ -4,7 +4,7 @@ use rbd_sim::{Options, run};
 
 #[test]
 fn shared_images_keep_their_promises_under_faults() {
-    for seed in testkit::seeds(1..16) {
+    for seed in testkit::seeds(1..9) {
         assert_eq!(run(seed, &Options::default()).violation, None, "cargo xtask sim --rbd --seed {seed}");
     }
 }

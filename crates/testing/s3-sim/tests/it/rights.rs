@@ -101,6 +101,7 @@ fn furnished() -> (Rig, String) {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
     for operation in OPERATIONS {
         let (rig, upload) = furnished();

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use takeover_core::objects::{CopyError, PoolCopy, Rules, Scope};
 use types::PoolId;
 
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 15;
 
 struct Except(&'static [u8]);
 

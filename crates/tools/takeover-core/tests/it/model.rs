@@ -269,6 +269,7 @@ fn a_command_that_is_killed_anywhere_goes_on() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
 fn a_roll_back_from_anywhere_restores_ceph_also_if_it_is_killed() {
     let mut origins = BTreeSet::new();
     for (goal, fuel) in FORWARD.into_iter().flat_map(|goal| (0..ENOUGH).map(move |fuel| (goal, fuel))) {
