@@ -1,13 +1,16 @@
 """A login at a cloud, by plain HTTP and by stock's `openstack`."""
 
 import contextlib
+import functools
 import http.client
 import io
 import json
+import multiprocessing
 import os
 import ssl
 import urllib.parse
 from collections.abc import Mapping
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -19,6 +22,26 @@ from harness.wait import LIMIT_SECONDS, wait_for
 Json = dict[str, Any]
 
 IMAGES = "/image/v2/images"
+
+
+def run_openstack(words: list[str], openrc: Mapping[str, str]) -> tuple[Any, str]:
+    """The exit code of stock's client, and all that it prints. It runs in this process."""
+    from openstackclient import shell
+
+    printed = io.StringIO()
+    with mock.patch.dict(os.environ, openrc), contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
+        try:
+            code = shell.main(words)
+        except SystemExit as end:
+            code = end.code
+
+    return code, printed.getvalue()
+
+
+@functools.cache
+def load_openstack() -> None:
+    """Loads the client's plugins once, which takes a second."""
+    run_openstack(["module", "list"], {})
 
 
 class Login:
@@ -112,18 +135,14 @@ class Login:
 
     def openstack(self, *words: Word) -> str:
         """What a command of stock's client prints. It must succeed."""
-        # In this process, because loading the client takes a second.
-        from openstackclient import shell
+        load_openstack()
 
-        printed = io.StringIO()
-        with mock.patch.dict(os.environ, self.openrc), contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
-            try:
-                code = shell.main(arguments(*words))
-            except SystemExit as end:
-                code = end.code
+        # In a copy of this process, because the client keeps the cloud and the token of its first command.
+        with ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as copy:
+            code, printed = copy.submit(run_openstack, arguments(*words), self.openrc).result()
 
-        assert not code, f"openstack {words}: {printed.getvalue()}"
-        return printed.getvalue()
+        assert not code, f"openstack {words}: {printed}"
+        return printed
 
     def openstack_json(self, *words: Word) -> Any:
         return json.loads(self.openstack(*words, "-f", "json"))

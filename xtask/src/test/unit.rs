@@ -49,7 +49,7 @@ fn cargo_test(crates: &[&Package], targets: &[&str], arguments: &[String]) -> an
     Ok(())
 }
 
-/// Installs what these crates' tests for CI need, and answers the arguments that skip their other ignored tests.
+/// Installs what these crates' tests for CI need. Answers the arguments that skip the other ignored tests.
 fn prepare(crates: &[&Package]) -> anyhow::Result<Vec<String>> {
     let ignored: Vec<Ignored> = crates.iter().flat_map(|package| ignored_below(&package.dir)).collect();
     if ignored.iter().any(|test| test.reason.starts_with(NEEDS_STOCK)) {
