@@ -513,7 +513,7 @@ mod tests {
 
     #[test]
     fn a_stray_file_or_folder_at_the_root_is_seen() {
-        let files = ["README.md", "docs/tempest.log", "out/a", "out/b", "tempest.log"].map(str::to_owned);
+        let files = ["README.md", "docs/README.md", "out/a", "out/b", "tempest.log"].map(str::to_owned);
 
         let mut problems = Vec::new();
         check_root(&files, &mut problems);
