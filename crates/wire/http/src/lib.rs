@@ -11,6 +11,7 @@ mod client;
 pub mod download;
 mod idle;
 mod linger;
+mod min_ttl;
 mod proxy;
 mod server;
 mod stream;

@@ -2,6 +2,7 @@
 
 use crate::idle::{self, Activity, ResponseGuard, Tracked};
 use crate::linger::{self, DiscardLimit, KeepOpen};
+use crate::min_ttl;
 use crate::stream::{Body, Out, Reply, Unread};
 use http_body_util::BodyExt;
 use http_core::Answer;
@@ -11,7 +12,7 @@ use hyper::http::request::Parts;
 use hyper::service::service_fn;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use socket2::{SockFilter, SockRef};
+use socket2::SockRef;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -38,13 +39,6 @@ const UNREAD_MS: u32 = 60_000;
 const DRAIN_GRACE: Duration = Duration::from_millis(250);
 /// Between two checks of a draining server. It outlasts a TCP handshake that is under way in a LAN.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
-/// A classic BPF program that drops TCP segments with SYN.
-const DROP_SYN: [SockFilter; 4] = [
-    SockFilter::new(0x30, 0, 0, 13),       // ldb [13]: the flags
-    SockFilter::new(0x45, 0, 1, 0x02),     // jset SYN
-    SockFilter::new(0x06, 0, 0, 0),        // ret: drop
-    SockFilter::new(0x06, 0, 0, u32::MAX), // ret: keep
-];
 
 /// What a client can make a server hold.
 #[derive(Clone, Copy, Debug)]
@@ -175,7 +169,7 @@ impl Server {
     /// New connections are ignored, not refused. So their clients keep trying, and reach whoever has the
     /// address next.
     pub async fn drain(&self) {
-        if let Err(e) = SockRef::from(&*self.listener).attach_filter(&DROP_SYN) {
+        if let Err(e) = min_ttl::ignore_new_connections(&self.listener, self.context.addr) {
             tracing::warn!("{} takes new connections until it stops: {e}", self.context.addr);
         }
         self.context.is_draining.send_replace(true);
@@ -246,6 +240,7 @@ async fn accept(listener: Rc<TcpListener>, context: Rc<ServerContext>) {
             }
         };
         let _ = stream.set_nodelay(true);
+        let _ = min_ttl::hear_client(&stream, context.addr);
         // (A client that does not read its answers loses its permit.)
         let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, UNREAD_MS);
 
