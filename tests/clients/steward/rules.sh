@@ -21,7 +21,7 @@ promtool check rules "$FILES/prometheus-rules.yml" && promtool check rules --lin
 LOGIN=$(jq -n '{name: "Default"} as $domain | {auth: {scope: {project: {name: "admin", $domain}},
   identity: {methods: ["password"], password: {user: {name: "admin", password: env.OS_PASSWORD, $domain}}}}}')
 TOKEN=$(curl -fsS -o /dev/null -w '%header{x-subject-token}' --json "$LOGIN" "${OS_AUTH_URL%/identity*}/identity/v3/auth/tokens")
-scrape() { curl -fsS "$("$LOLIGO" ceph mgr services | jq -r .prometheus)metrics" | tee "$T/metrics" | grep -q '^ceph_osd_commit'; }
+scrape() { curl -fsS "$("$LOLIGO" ceph mgr services | jq -r .prometheus)metrics" >"$T/metrics" && grep -q '^ceph_osd_commit' "$T/metrics"; }
 wait_until 60 "the monitor serves no metrics" scrape
 curl -fsS -H "x-auth-token: $TOKEN" "${OS_AUTH_URL%/identity*}/compute/metrics" >>"$T/metrics"
 grep -oh '\(ceph\|openstack\)_[a-z_]*' "$FILES/prometheus-rules.yml" "$T/panels.yml" | grep -vx ceph_daemon | sort -u | while read -r name; do
