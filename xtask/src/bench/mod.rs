@@ -49,6 +49,9 @@ const TASKS: &[(&str, util::TaskFn)] = &[
     }),
     ("--reads", |args| scripted::task("reads", &[packages::CLIENTS, packages::SLOW_DISK].concat(), args)),
     ("--scaling", |args| scripted::task("scaling", packages::CLIENTS, args)),
+    ("--host-failure", |args| {
+        scripted::task("host-failure", &[packages::CLIENTS, packages::STOCK].concat(), args)
+    }),
     ("--fs", file_system::task),
     ("--s3", s3::task),
     ("--s3-peers", |args| scripted::task("s3-peers", &[], args)),

@@ -40,13 +40,18 @@ const AIMS: &[(&str, &str, Bound)] = &[
     ("s3-peers", "list, times 0.4", AtLeast(0.9)),
     ("s3-peers", "put-64m, times 0.4", AtLeast(0.9)),
     ("s3-peers", "get-64m, times 0.4", AtLeast(0.9)),
+    ("host-failure", "loligo: our librbd, longest stall, s", AtMost(3.0)),
+    ("host-failure", "loligo: stock's librbd, longest stall, s", AtMost(3.0)),
+    ("host-failure", "loligo: stock's librados, longest stall, s", AtMost(3.0)),
+    ("host-failure", "loligo: Linux's client, longest stall, s", AtMost(3.0)),
+    ("host-failure", "an idle OSD, % of a core", AtMost(1.0)),
     ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
 
 /// The benchmarks that also run a release's program, `$RELEASED`.
 const BASELINES: &[(&str, &str)] = &[("distant-store", "0.4"), ("reads", "0.4"), ("s3-peers", "0.4")];
 /// The benchmarks whose load uses our librbd, in the folder `$CLIENT_LIB`.
-const WITH_CLIENT_LIB: &[&str] = &["reads", "scaling"];
+const WITH_CLIENT_LIB: &[&str] = &["reads", "scaling", "host-failure"];
 
 /// A Python script in a network of its own. None of its processes outlives it.
 pub fn isolated(script: &str) -> Command {
@@ -76,6 +81,9 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
     command.env("LOLIGO", loligo).env("PYTHONPATH", "tests");
     if WITH_CLIENT_LIB.contains(&name) {
         command.env("CLIENT_LIB", client_lib::build(profile)?);
+    }
+    if name == "host-failure" {
+        command.env("GUEST_KERNEL", packages::guest_kernel()?);
     }
     if name == "s3-peers" {
         command.env("S3_LOAD", super::s3::load_program(profile)?).env("PEERS", super::s3::peers()?);

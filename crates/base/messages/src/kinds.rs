@@ -157,6 +157,7 @@ kinds! {
     MGR_COMMAND = 0x709 "mgr_command",
     MGR_COMMAND_REPLY = 0x70a "mgr_command_reply",
     LOLIGO_FORMAT_LEVEL = 0x4020 "loligo_format_level",
+    LOLIGO_OSD_SILENCE = 0x4021 "loligo_osd_silence",
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ pub mod osd;
 pub mod osd_mon;
 pub mod osd_op;
 pub mod registry;
+pub mod silence;
 pub mod stall;
 
 pub use envelope::{Message, MsgHeader, PRIO_DEFAULT, PRIO_HIGH, Payload};

@@ -132,7 +132,7 @@ pub fn check(opt: &Opt, value: &str) -> Result<String, String> {
         return Err(format!("error parsing value: Value '{stored}' is below minimum {}", opt.min));
     }
 
-    if let (Some(v), Some(max)) = (number(&stored), number(opt.max))
+    if let (Ok(v), Some(max)) = (stored.parse::<f64>(), number(opt.max))
         && v > max
     {
         return Err(format!("error parsing value: Value '{stored}' exceeds maximum {}", opt.max));

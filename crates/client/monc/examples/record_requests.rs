@@ -30,8 +30,8 @@ impl Dispatcher for Client {
         None
     }
 
-    fn client_auth(&self, peer: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
-        self.link.get()?.client_auth(peer)
+    fn client_auth(&self, peer: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
+        self.link.get()?.client_auth(peer, addrs)
     }
 
     fn on_connect(&self, conn: &Connection) {

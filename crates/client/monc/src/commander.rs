@@ -202,8 +202,8 @@ impl Dispatcher for State {
         None
     }
 
-    fn client_auth(&self, peer: EntityType, _addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
-        self.link.get()?.client_auth(peer)
+    fn client_auth(&self, peer: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
+        self.link.get()?.client_auth(peer, addrs)
     }
 
     fn on_connect(&self, conn: &Connection) {

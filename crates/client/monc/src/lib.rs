@@ -6,6 +6,7 @@
 
 mod commander;
 pub mod conf;
+mod hunt;
 mod link;
 mod maps;
 mod service;

@@ -1,10 +1,13 @@
 //! [`MonLink`]: keeps one session with some monitor, and the process's tickets fresh.
 //!
 //! The owner's `Dispatcher` passes its callbacks on: `client_auth`, `on_connect`, `on_message`, `on_reset`;
-//! its loop calls [`MonLink::tick`] about once a second. Nothing here knows what the other messages mean.
+//! its loop calls [`MonLink::tick`] once a second at least. Nothing here knows what the other messages mean.
+//!
+//! A silent monitor is left as soon as another one answers, and not before.
 //!
 //! With messenger v2 the connection logs in. With v1, which old clusters have alone, two `auth` messages do.
 
+use crate::hunt::{ATTEMPT_MAX, Hunt, Pulse};
 use bytes::Bytes;
 use cephx::{Env, MonClientAuth, ServiceClientAuth, TicketStore};
 use denc::Features;
@@ -17,13 +20,6 @@ use std::time::Duration;
 use types::monmap::MonMap;
 use types::{AddrType, AddrVec, EntityType, Utime};
 
-/// Between two attempts to reach a monitor, at first and at most; doubles.
-const HUNT_MIN: Duration = Duration::from_millis(50);
-const HUNT_MAX: Duration = Duration::from_secs(3);
-/// A monitor that has not answered for this long is given up (`mon_client_ping_timeout`).
-const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// `mon_client_ping_interval`.
-const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// Protocol number of cephx in `auth` messages.
 const CEPHX: u32 = 2;
 
@@ -80,16 +76,18 @@ pub struct MonLink {
     tickets: Rc<RefCell<TicketStore>>,
     env: Rc<dyn Env>,
     mons: RefCell<Vec<AddrVec>>,
-    next_mon: Cell<usize>,
+    hunt: RefCell<Hunt>,
+    pulse: RefCell<Pulse>,
+    /// The monitor that has greeted us.
     conn: RefCell<Option<Connection>>,
     ready: Cell<bool>,
+    /// The owner has not heard that its session was given up for another.
+    owes_closed: Cell<bool>,
+    is_hurried: Cell<bool>,
     login: Cell<Login>,
     wants_rotating: bool,
     modes: Modes,
-    retry_at: Cell<Utime>,
-    backoff: Cell<Duration>,
-    pinged_at: Cell<Utime>,
-    opened_at: Cell<Utime>,
+    chosen_at: Cell<Utime>,
     renewal_sent: Cell<Utime>,
     denied: Rc<Cell<bool>>,
     /// A service has refused our ticket since the last renewal.
@@ -143,16 +141,16 @@ impl MonLink {
             messenger,
             tickets,
             mons: RefCell::new(mons),
-            next_mon: Cell::new(u32::from_le_bytes(b) as usize),
+            hunt: RefCell::new(Hunt::new(u32::from_le_bytes(b) as usize)),
+            pulse: RefCell::default(),
             conn: RefCell::new(None),
             ready: Cell::new(false),
+            owes_closed: Cell::new(false),
+            is_hurried: Cell::new(false),
             login: Cell::new(Login::Done),
             wants_rotating,
             modes: Modes::default(),
-            retry_at: Cell::new(Utime::ZERO),
-            backoff: Cell::new(HUNT_MIN),
-            pinged_at: Cell::new(Utime::ZERO),
-            opened_at: Cell::new(Utime::ZERO),
+            chosen_at: Cell::new(Utime::ZERO),
             renewal_sent: Cell::new(Utime::ZERO),
             denied: Rc::default(),
             ticket_refused: Rc::default(),
@@ -205,9 +203,11 @@ impl MonLink {
     }
 
     /// For the dispatcher: authentication towards a monitor or a service.
-    pub fn client_auth(&self, peer: EntityType) -> Option<Box<dyn ClientAuth>> {
+    pub fn client_auth(&self, peer: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         match peer {
             EntityType::MON => {
+                self.on_greeted(addrs);
+
                 let modes = &self.modes.monitors;
                 let inner = Box::new(MonClientAuth::new(self.tickets.clone(), self.env.clone(), modes));
                 Some(Box::new(Noting { inner, denied: self.denied.clone() }))
@@ -231,27 +231,49 @@ impl MonLink {
         self.conn.borrow().as_ref() == Some(conn)
     }
 
-    fn hunt(&self) {
+    /// Looks for a monitor other than the present one.
+    fn advance_hunt(&self, now: Utime) {
+        let present = self.monitor();
         let mons = self.mons.borrow();
-        if mons.is_empty() {
-            return;
+        let is_other = |addrs: &&AddrVec| present.as_ref().is_none_or(|ours| !is_same_monitor(ours, addrs));
+        let others: Vec<&AddrVec> = mons.iter().filter(is_other).collect();
+        self.hunt.borrow_mut().advance(now, &self.messenger, &others);
+    }
+
+    /// A monitor's process has answered. Only one login runs at a time, since it changes the tickets.
+    fn on_greeted(&self, addrs: &AddrVec) {
+        let now = self.env.now();
+        let has_answered_since =
+            |conn: &Connection| !self.pulse.borrow().is_suspect(now, conn.last_keepalive_ack());
+        if self.conn.borrow().as_ref().is_some_and(has_answered_since) {
+            return self.hunt.borrow_mut().call_off();
         }
 
-        let n = self.next_mon.get();
-        self.next_mon.set(n.wrapping_add(1));
-        let addrs = &mons[n % mons.len()];
-        self.opened_at.set(self.env.now());
-        *self.conn.borrow_mut() = Some(self.messenger.connect(EntityType::MON, addrs));
+        let Some(chosen) = self.hunt.borrow_mut().choose(addrs) else { return };
+        if let Some(silent) = self.conn.replace(Some(chosen)) {
+            tracing::info!("the monitor at {} is silent: moving to {addrs}", silent.peer_addrs());
+            silent.mark_down();
+            self.pulse.borrow_mut().moved();
+            self.owes_closed.set(self.ready.replace(false));
+        }
+
+        self.chosen_at.set(now);
+        self.pulse.borrow_mut().opened(now);
     }
 
     /// From the dispatcher's `on_connect`.
     pub fn on_connect(&self, conn: &Connection) -> LinkEvent {
+        // Protocol v1 connects without a login.
+        let dialled = self.hunt.borrow().dialled(conn);
+        if let Some(addrs) = dialled {
+            self.on_greeted(&addrs);
+        }
+
         if !self.is_ours(conn) {
             return LinkEvent::Pass;
         }
 
-        self.backoff.set(HUNT_MIN);
-        self.pinged_at.set(self.env.now());
+        self.hunt.borrow_mut().succeeded();
         if conn.is_v1() {
             self.login.set(Login::Named);
             let payload = self.tickets.borrow().v1_start();
@@ -271,7 +293,12 @@ impl MonLink {
             return LinkEvent::Nothing;
         }
 
+        self.become_ready()
+    }
+
+    fn become_ready(&self) -> LinkEvent {
         self.ready.set(true);
+        self.owes_closed.set(false);
         LinkEvent::Opened
     }
 
@@ -369,8 +396,7 @@ impl MonLink {
             return LinkEvent::Nothing;
         }
         if !self.ready.get() {
-            self.ready.set(true);
-            return LinkEvent::Opened;
+            return self.become_ready();
         }
 
         LinkEvent::Nothing
@@ -383,19 +409,26 @@ impl MonLink {
         }
 
         self.ready.set(false);
-        let wait = self.backoff.get();
-        self.retry_at.set(self.env.now() + wait);
-        self.backoff.set((wait * 2).min(HUNT_MAX));
+        self.hunt.borrow_mut().failed(self.env.now());
     }
 
     /// From the dispatcher's `on_reset`.
     pub fn on_reset(&self, conn: &Connection) -> LinkEvent {
+        if self.hunt.borrow_mut().on_reset(self.env.now(), conn) {
+            return LinkEvent::Nothing;
+        }
         if !self.is_ours(conn) {
             return LinkEvent::Pass;
         }
+
         let was_ready = self.ready.get();
         self.drop_session();
         if was_ready { LinkEvent::Closed } else { LinkEvent::Nothing }
+    }
+
+    /// Work waits that a new map may help: the next tick asks whether the monitor lives. Daemons always do.
+    pub fn hurry(&self) {
+        self.is_hurried.set(true);
     }
 
     /// Time passes: opens, pings, gives up, renews. Answers `Closed` when a silent monitor was given up.
@@ -403,38 +436,41 @@ impl MonLink {
         let now = self.env.now();
 
         // After the clock was set back, these would lie in the future and stall all of the below.
-        for past in [&self.opened_at, &self.pinged_at, &self.renewal_sent] {
+        for past in [&self.chosen_at, &self.renewal_sent] {
             past.set(past.get().min(now));
         }
 
-        self.retry_at.set(self.retry_at.get().min(now + HUNT_MAX));
         let conn = self.conn.borrow().clone();
-        let Some(conn) = conn else {
-            if now >= self.retry_at.get() {
-                self.hunt();
-            }
-            return LinkEvent::Nothing;
-        };
-
-        if !self.ready.get() {
-            // Neither refused nor answered: try the next one.
-            if now.since(self.opened_at.get()) > Duration::from_secs(10) {
-                self.drop_session();
-            }
-            return LinkEvent::Nothing;
+        match conn {
+            None => self.advance_hunt(now),
+            Some(conn) if self.ready.get() => return self.tick_session(&conn, now),
+            Some(_) if now.since(self.chosen_at.get()) > ATTEMPT_MAX => self.drop_session(),
+            Some(_) => {}
         }
 
-        if now.since(self.pinged_at.get()) >= PING_INTERVAL {
-            let heard = conn.last_keepalive_ack().max(self.opened_at.get());
-            if now.since(heard) > SILENCE_MAX {
-                self.drop_session();
-                return LinkEvent::Closed;
-            }
-            self.pinged_at.set(now);
+        if self.owes_closed.take() { LinkEvent::Closed } else { LinkEvent::Nothing }
+    }
+
+    fn tick_session(&self, conn: &Connection, now: Utime) -> LinkEvent {
+        let acked = conn.last_keepalive_ack();
+        let is_needed = self.is_hurried.take() || self.wants_rotating;
+        let is_urgent = is_needed && self.mons.borrow().len() > 1;
+        if self.pulse.borrow_mut().take_ping(now, acked, is_urgent) {
             conn.keepalive();
         }
 
-        self.renew(&conn, now);
+        if self.pulse.borrow().is_lost(now, acked) {
+            self.drop_session();
+            return LinkEvent::Closed;
+        }
+
+        if self.pulse.borrow().is_suspect(now, acked) {
+            self.advance_hunt(now);
+        } else {
+            self.hunt.borrow_mut().call_off();
+        }
+
+        self.renew(conn, now);
         LinkEvent::Nothing
     }
 
@@ -469,6 +505,11 @@ impl MonLink {
             conn.send(auth_message(payload, conn.features()));
         }
     }
+}
+
+/// A session shows only some of its monitor's addresses.
+fn is_same_monitor(a: &AddrVec, b: &AddrVec) -> bool {
+    a.0.iter().any(|x| b.0.iter().any(|y| x.sock == y.sock))
 }
 
 fn auth_message(payload: Bytes, features: Features) -> Message {

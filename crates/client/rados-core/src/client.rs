@@ -30,7 +30,7 @@ use types::{Epoch, Errno, OsdId, ShardId, Utime};
 
 const FEATURES: Features = Features(types::features::SUPPORTED);
 /// A request that waits longer makes the client ask for newer maps.
-const LATE: Duration = Duration::from_secs(5);
+const LATE: Duration = Duration::from_millis(500);
 /// So often at most.
 const SUBSCRIBE_AGAIN: Duration = Duration::from_secs(1);
 /// An answer may lead on to another object; more often than so it leads in a circle.
@@ -465,6 +465,11 @@ impl Client {
         }
     }
 
+    /// True when a request may be waiting for an OSD that has failed.
+    pub fn has_late_requests(&self) -> bool {
+        self.requests.values().any(|r| self.now.since(r.since) > LATE)
+    }
+
     fn tick(&mut self) {
         let now = self.now;
         let is_over = |r: &Request| r.deadline.is_some_and(|d| d <= now);
@@ -476,7 +481,8 @@ impl Client {
         self.sessions.try_again();
         self.wants_map |= self.map().epoch == Epoch(0)
             || !self.awaited.is_empty()
-            || self.requests.values().any(|r| r.sent.is_none() || now.since(r.since) > LATE);
+            || self.requests.values().any(|r| r.sent.is_none())
+            || self.has_late_requests();
         self.send_again(&BTreeSet::new());
         self.follow_watches();
         self.ping_watches();

@@ -31,6 +31,8 @@ use types::{AddrVec, EntityName, EntityType, Epoch, Errno, OsdId, Utime};
 
 /// While a monitor is looked for.
 const HUNT: Duration = Duration::from_millis(20);
+/// While a request is late.
+const HURRY: Duration = Duration::from_millis(200);
 const TICK: Duration = Duration::from_secs(1);
 
 /// Why there is no connection.
@@ -288,13 +290,22 @@ impl Shell {
     /// Time passes; answers how long until the next time.
     fn tick(&self) -> Duration {
         let Some(link) = self.link.get() else { return HUNT };
+        self.event(Event::Tick);
+        self.admin.report_slow_requests(&self.core.borrow());
+
+        let is_late = self.core.borrow().has_late_requests();
+        if is_late {
+            link.hurry();
+        }
         if link.tick() == LinkEvent::Closed {
             self.closed();
         }
 
-        self.event(Event::Tick);
-        self.admin.report_slow_requests(&self.core.borrow());
-        if link.is_ready() { TICK } else { HUNT }
+        match (link.is_ready(), is_late) {
+            (false, _) => HUNT,
+            (true, true) => HURRY,
+            (true, false) => TICK,
+        }
     }
 }
 
@@ -303,8 +314,8 @@ impl Dispatcher for Shell {
         None
     }
 
-    fn client_auth(&self, peer: EntityType, _addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
-        self.link.get()?.client_auth(peer)
+    fn client_auth(&self, peer: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
+        self.link.get()?.client_auth(peer, addrs)
     }
 
     fn on_connect(&self, conn: &Connection) {

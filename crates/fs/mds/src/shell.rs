@@ -439,8 +439,8 @@ impl Dispatcher for ClusterSide {
         None
     }
 
-    fn client_auth(&self, peer: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
-        self.0.borrow().upgrade()?.link.client_auth(peer)
+    fn client_auth(&self, peer: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
+        self.0.borrow().upgrade()?.link.client_auth(peer, addrs)
     }
 
     fn on_connect(&self, connection: &Connection) {

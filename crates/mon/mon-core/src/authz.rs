@@ -70,6 +70,7 @@ fn need(kind: u16) -> Option<(&'static str, u8)> {
         kinds::OSD_BOOT
         | kinds::OSD_ALIVE
         | kinds::OSD_FAILURE
+        | kinds::LOLIGO_OSD_SILENCE
         | kinds::OSD_MARK_ME_DOWN
         | kinds::OSD_MARK_ME_DEAD
         | kinds::OSD_FULL
@@ -127,7 +128,11 @@ pub fn message(p: &Peer, kind: u16) -> Verdict {
             let osd_only = matches!(
                 kind,
                 kinds::OSD_BOOT
-                    ..=kinds::OSD_FULL | kinds::OSD_PGTEMP | kinds::OSD_BEACON | kinds::OSD_PG_READY_TO_MERGE
+                    ..=kinds::OSD_FULL
+                        | kinds::OSD_PGTEMP
+                        | kinds::OSD_BEACON
+                        | kinds::OSD_PG_READY_TO_MERGE
+                        | kinds::LOLIGO_OSD_SILENCE
             );
 
             // `profile mds` grants this command, and no right to write the OSDMap otherwise.

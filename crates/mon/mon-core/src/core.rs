@@ -124,6 +124,8 @@ impl MonCore {
             manager: mgr_core::Manager::new(),
             probes: Probes::default(),
             stalls: Default::default(),
+            silences: Default::default(),
+            old_clients: Default::default(),
             periodic: Default::default(),
             announced: BTreeMap::new(),
             sessions: BTreeMap::new(),
@@ -279,19 +281,16 @@ impl MonCore {
         match event {
             MonEvent::Opened(id, peer) => {
                 self.volatile.sessions.insert(id, Session::new(id, peer));
+                self.note_old_client(id);
             }
             MonEvent::LoggedIn(id, peer) => {
                 if let Some(s) = self.volatile.sessions.get_mut(&id) {
                     s.peer = peer;
                 }
+                self.note_old_client(id);
                 self.send_monmap(id);
             }
-            MonEvent::Closed(id) => {
-                if let Some(s) = self.volatile.sessions.remove(&id) {
-                    self.work.pending(&self.view).mds.session_closed(s.peer.global_id, id, self.view.now);
-                }
-                self.volatile.manager.closed(id);
-            }
+            MonEvent::Closed(id) => self.session_closed(id),
             MonEvent::Message(id, msg) => self.message(id, msg),
             MonEvent::Committed(p) => self.committed(&p),
             MonEvent::Refused { version, why } => self.refused(version, why),

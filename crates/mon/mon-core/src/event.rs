@@ -58,6 +58,16 @@ pub struct MemberReport {
     pub wants_global_ids: Option<u64>,
     /// A principal that logged in there with its pending key.
     pub used_pending: Option<UsedPending>,
+    /// Its oldest client, if that has changed. From storage level 5 on.
+    pub oldest_client: Option<OldClient>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OldClient {
+    /// The release that its features show.
+    pub release: u8,
+    /// Its name and address.
+    pub who: String,
 }
 
 /// A principal (`osd.3`) and [`cephx::keyserver::EntityAuth::proof_of_use`] of the pending key that it logged

@@ -57,7 +57,8 @@ pub use convert::{CephStore, ConvertError, Converted, convert};
 pub use core::MonCore;
 pub use dispatch::{VOLUMES_WORKER, WORKER, of_process, rights, table};
 pub use event::{
-    LogLevel, MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, StoreState, Unproposed,
+    LogLevel, MemberReport, MonEffect, MonEvent, OldClient, Peer, QuorumInfo, Role, SessionId, StoreState,
+    Unproposed,
 };
 pub use mkfs::{MkfsConfig, mkfs, mkfs_at};
 pub use mon::injection::{InjectError, StoredMonMap};

@@ -82,6 +82,11 @@ impl Periodic {
         }
     }
 
+    /// Failure reports are looked at before the next tick.
+    pub fn hasten_mark_down(&mut self) {
+        self.due_alone.insert(Job::MarkDown);
+    }
+
     /// The jobs that are to make the next batch; none when nothing is due.
     pub fn start(&mut self) -> Vec<Job> {
         let mut jobs = Vec::new();

@@ -1,16 +1,16 @@
 //! [`VolatileState`]: what one process sees besides the committed state.
 
-use crate::event::SessionId;
+use crate::event::{Role, SessionId};
 use crate::mon::probes::Probes;
-use crate::osd::Stalls;
+use crate::osd::{OldClients, Silences, Stalls};
 use crate::periodic::Periodic;
 use crate::session::Session;
 use crate::state::View;
 use mgr_core::Manager;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use types::Utime;
 use types::servicemap::ServiceMap;
+use types::{OsdId, Utime};
 
 /// Only the leader gets the reports of daemons, and probes the other members.
 pub struct VolatileState {
@@ -20,6 +20,9 @@ pub struct VolatileState {
     pub(crate) probes: Probes,
     /// OSDs whose disks do not answer.
     pub(crate) stalls: Stalls,
+    /// The peers that OSDs do not reach.
+    pub(crate) silences: Silences,
+    pub(crate) old_clients: OldClients,
     /// The leader's regular jobs.
     pub(crate) periodic: Periodic,
     /// The newest format level that each other monitor read when it last connected.
@@ -28,6 +31,12 @@ pub struct VolatileState {
     pub sessions: BTreeMap<SessionId, Session>,
     /// Since when a proposal has been in flight, and how many changes wait.
     pub(crate) unproposed: Option<(Utime, u64)>,
+}
+
+/// The session on which an OSD reports to the built-in manager. It ends with the OSD's process.
+pub(crate) fn reporting_session(sessions: &BTreeMap<SessionId, Session>, osd: OsdId) -> Option<SessionId> {
+    let mut of_osd = sessions.values().filter(|s| s.peer.role == Role::Mgr && s.osd_id() == Some(osd.0));
+    of_osd.next_back().map(|s| s.id)
 }
 
 impl VolatileState {

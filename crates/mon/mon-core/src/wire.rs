@@ -1,7 +1,7 @@
 //! Messages that only monitors send to each other, beside those of all members ([`replica::wire`]), and the
 //! encoding of a client for them.
 
-use crate::event::{MemberReport, Peer, Role, StoreState};
+use crate::event::{MemberReport, OldClient, Peer, Role, StoreState};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use messages::Message;
@@ -64,7 +64,8 @@ impl Decode for Peer {
 
 impl Encode for MemberReport {
     fn encode(&self, e: &mut Encoder) {
-        e.versioned(3, 1, |e| {
+        let version = if self.oldest_client.is_some() { 4 } else { 3 };
+        e.versioned(version, 1, |e| {
             e.put(&self.name);
             e.put(&self.metadata);
             e.put(&self.mgr_addrs);
@@ -77,13 +78,18 @@ impl Encode for MemberReport {
                 e.raw(proof);
             }
             e.u64(self.wants_global_ids.unwrap_or(0));
+
+            if let Some(client) = &self.oldest_client {
+                e.u8(client.release);
+                e.put(&client.who);
+            }
         });
     }
 }
 
 impl Decode for MemberReport {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (v, mut d) = d.open("monitor news", 3)?;
+        let (v, mut d) = d.open("monitor news", 4)?;
         let name = text(&mut d, "monitor name")?;
         let metadata: BTreeMap<String, String> = d.get()?;
         let mgr_addrs = d.get()?;
@@ -105,7 +111,11 @@ impl Decode for MemberReport {
 
         let incarnation = if v >= 3 { d.u64()? } else { 0 };
         let wants_global_ids = wants.then_some(incarnation);
-        Ok(MemberReport { name, metadata, mgr_addrs, log, wants_global_ids, used_pending })
+        let oldest_client = match v >= 4 {
+            true => Some(OldClient { release: d.u8()?, who: text(&mut d, "client")? }),
+            false => None,
+        };
+        Ok(MemberReport { name, metadata, mgr_addrs, log, wants_global_ids, used_pending, oldest_client })
     }
 }
 

@@ -43,6 +43,8 @@ impl OsdCore {
         self.claim_crush_location();
         self.clog.reconnected();
         self.hb.forget_reports();
+        self.told_silence.at = Duration::ZERO;
+        self.report_silence();
         self.resend_up_thru();
 
         if self.phase == Phase::Preboot {
@@ -121,12 +123,13 @@ impl OsdCore {
 
         self.mon.boot_epoch = epoch;
         self.phase = Phase::Preboot;
+        self.begin_reach();
         self.rebinding = true;
         self.out.push(OsdEffect::Rebind);
     }
 
     fn send_boot(&mut self) {
-        if self.is_held_down() {
+        if self.is_held_down() || !self.reaches_peers() {
             return;
         }
 
@@ -165,7 +168,7 @@ impl OsdCore {
 
     pub(crate) fn tick_boot(&mut self) {
         match self.phase {
-            Phase::Booting { sent } if self.now.since(sent) >= BOOT_AGAIN => self.send_boot(),
+            Phase::Booting { sent } if self.now.since(sent) >= BOOT_AGAIN => self.repeat_boot(),
             Phase::Stopping { since } if self.now.since(since) >= GOODBYE => {
                 self.stop("not marked down in time; stopping anyway".to_owned(), false);
             }
@@ -175,6 +178,19 @@ impl OsdCore {
                 self.send_beacon();
             }
             _ => {}
+        }
+    }
+
+    /// The monitors may be holding us out, and our peers' answers are old by now.
+    fn repeat_boot(&mut self) {
+        if let Some(reach) = &mut self.reach {
+            reach.restart();
+        }
+
+        if self.reaches_peers() {
+            self.send_boot();
+        } else {
+            self.phase = Phase::Preboot;
         }
     }
 

@@ -289,6 +289,7 @@ impl OsdCore {
         [
             ("osd_heartbeat_interval", secs(c.heartbeat.interval)),
             ("osd_heartbeat_grace", secs(c.heartbeat.grace)),
+            ("osd_heartbeat_host_grace", secs(c.heartbeat.host_grace)),
             ("osd_beacon_report_interval", secs(c.beacon_interval)),
             ("osd_op_complaint_time", secs(c.complaint_time)),
             ("osd_op_history_size", self.tracker.history.size.to_string()),
@@ -354,6 +355,7 @@ impl OsdCore {
         match name {
             "osd_heartbeat_interval" => self.cfg.heartbeat.interval = secs()?,
             "osd_heartbeat_grace" => self.cfg.heartbeat.grace = secs()?,
+            "osd_heartbeat_host_grace" => self.cfg.heartbeat.host_grace = span()?,
             "osd_beacon_report_interval" => self.cfg.beacon_interval = secs()?,
             "osd_op_complaint_time" => self.cfg.complaint_time = secs()?,
             "osd_op_history_size" => self.tracker.history.size = size()?,
@@ -374,8 +376,7 @@ impl OsdCore {
             }
         }
 
-        self.hb.set_config(self.cfg.heartbeat);
-        self.leases.set_duration(pg::Leases::duration_for(self.cfg.heartbeat.grace));
+        self.apply_hb_config();
         Ok(())
     }
 

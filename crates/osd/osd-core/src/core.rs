@@ -1,5 +1,5 @@
 //! [`OsdCore`]: a whole OSD as one machine. This file holds its state and hands out events. The work is done
-//! in `boot`, `maps`, `pgs`, `client_ops`, `peers`, `reports` and `commands`.
+//! in `boot`, `maps`, `pgs`, `client_ops`, `peers`, `pings`, `reports` and `commands`.
 //!
 //! Invariants:
 //! - Maps are taken in order, and are durable before any PG sees them.
@@ -11,6 +11,7 @@ use crate::counters::{Declared, Window};
 use crate::event::{LogLevel, Net, OsdEffect, OsdEvent, SessionId};
 use crate::heartbeat::Heartbeats;
 use crate::mapstore::MapStore;
+use crate::reach::Reach;
 use crate::session::Session;
 use crate::superblock::{LoadError, Superblock};
 use crate::tracker::{OpCounters, OpTracker};
@@ -118,6 +119,11 @@ pub struct OsdCore {
     pub(crate) pgs: BTreeMap<SpgId, PgSlot>,
     pub(crate) sessions: BTreeMap<SessionId, Session>,
     pub(crate) hb: Heartbeats,
+    /// From the map that marked this process down until it is up again.
+    pub(crate) reach: Option<Reach>,
+    /// The OSDs that are up are on more than one machine.
+    pub(crate) has_other_hosts: bool,
+    pub(crate) told_silence: ToldSilence,
     pub(crate) stalls: crate::stall_backoff::Stalls,
     pub(crate) leases: Leases,
     pub(crate) lease_work: LeaseWork,
@@ -168,7 +174,8 @@ pub struct OsdCore {
     pub(crate) now: Utime,
     /// Since the host has started: leases and heartbeats must not depend on steps of the clock.
     pub(crate) mono: Duration,
-    pub(crate) last_tick: Utime,
+    /// By the monotonic clock.
+    pub(crate) last_tick: Duration,
     pub(crate) stopped: bool,
 }
 
@@ -188,10 +195,18 @@ pub(crate) struct LeaseWork {
     pub wanted: BTreeSet<OsdId>,
     /// When these were pinged for that.
     pub pinged_at: BTreeMap<OsdId, Duration>,
-    /// A grant became of use.
+    /// A grant became of use, or time has passed.
     pub granted: bool,
     /// PGs have come since heartbeat peers were chosen.
     pub peers_due: bool,
+}
+
+/// The last report of silent peers.
+#[derive(Debug, Default)]
+pub(crate) struct ToldSilence {
+    /// Without their durations.
+    pub peers: Vec<messages::silence::SilentPeer>,
+    pub at: Duration,
 }
 
 /// The state of our requests to the monitors.
@@ -265,7 +280,7 @@ impl OsdCore {
             Some(m) => m,
             None => Arc::new(OsdMap { fsid: sb.cluster_fsid, ..OsdMap::default() }),
         };
-        let mut leases = Leases::new(Leases::duration_for(cfg.heartbeat.grace));
+        let mut leases = Leases::new(cfg.heartbeat.longest_lease());
 
         // A store that is new may follow one that was lost, under the same number.
         let known = if sb.newest_map > Epoch(0) { sb.newest_map } else { Epoch(u32::MAX) };
@@ -286,6 +301,9 @@ impl OsdCore {
             log_hole: None,
             clog: Default::default(),
             hb: Heartbeats::new(cfg.heartbeat),
+            reach: None,
+            has_other_hosts: false,
+            told_silence: ToldSilence::default(),
             stalls: Default::default(),
             cfg,
             process_options: BTreeMap::new(),
@@ -324,11 +342,12 @@ impl OsdCore {
             out: Vec::new(),
             now,
             mono,
-            last_tick: Utime::ZERO,
+            last_tick: Duration::ZERO,
             stopped: false,
         };
 
         core.tracker.history = core.cfg.op_history;
+        core.apply_hb_config();
         core.remove_bench_leftovers(store);
         core.remove_partial_imports(store);
         core.load_pgs(store)?;
@@ -423,7 +442,7 @@ impl OsdCore {
     fn clock_set_back(&mut self, now: Utime) {
         let mon = &mut self.mon;
         let mgr = &mut self.mgr;
-        for last in [&mut self.last_tick, &mut mon.last_beacon, &mut mgr.last_stats, &mut mgr.last_report] {
+        for last in [&mut mon.last_beacon, &mut mgr.last_stats, &mut mgr.last_report] {
             *last = now.min(*last);
         }
 
@@ -480,6 +499,7 @@ impl OsdCore {
                 self.maybe_boot(store);
             }
             OsdEvent::Refused { osd } => self.on_refused(osd),
+            OsdEvent::PingsDelivered { osd, net } => self.on_pings_delivered(osd, net),
             OsdEvent::StoreFailed(why) => self.stop(format!("the object store failed: {why}"), true),
             OsdEvent::DiskStalled(stall) => self.on_disk_stalled(stall),
             OsdEvent::DiskRecovered => self.on_disk_recovered(store),
@@ -570,9 +590,9 @@ impl OsdCore {
     }
 
     fn on_tick(&mut self, store: &mut dyn ObjectStore) {
-        let second = self.now.since(self.last_tick) >= Duration::from_secs(1);
+        let second = self.mono.saturating_sub(self.last_tick) >= Duration::from_secs(1);
         if second {
-            self.last_tick = self.now;
+            self.last_tick = self.mono;
             self.space.second_passed();
             let ids: Vec<SpgId> = self.pgs.keys().copied().collect();
             for pgid in ids {

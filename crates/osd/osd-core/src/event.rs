@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use messages::Message;
+use messages::silence::HbNet;
 use messages::stall::DiskStall;
 use objstore::{CollId, CommitToken, ExtentReadDone};
 use std::collections::BTreeMap;
@@ -24,6 +25,21 @@ pub enum Net {
     HbBack,
     /// Heartbeats, public side.
     HbFront,
+}
+
+impl Net {
+    pub(crate) fn heartbeat_side(self) -> Option<HbNet> {
+        HbNet::BOTH.into_iter().find(|side| Net::from(*side) == self)
+    }
+}
+
+impl From<HbNet> for Net {
+    fn from(side: HbNet) -> Net {
+        match side {
+            HbNet::Back => Net::HbBack,
+            HbNet::Front => Net::HbFront,
+        }
+    }
 }
 
 /// The other end of a session, proven by the shell's handshake.
@@ -81,6 +97,8 @@ pub enum OsdEvent {
     Rebound(AddrVec),
     /// Nobody listens at another OSD's heartbeat address.
     Refused { osd: OsdId },
+    /// The peer's kernel has acknowledged all that was sent to this heartbeat address.
+    PingsDelivered { osd: OsdId, net: Net },
     /// Transactions are durable, in queue order: all that one sync of the journal made so.
     Committed(Vec<CommitToken>),
     /// An [`objstore::Fetch`] of each of these collections is no longer pending.

@@ -24,6 +24,7 @@ impl OsdCore {
             Ok(level) => {
                 store.raise_level(level);
                 self.level = level;
+                self.apply_hb_config();
                 self.log(LogLevel::Info, format!("format level {level} is in use"));
             }
             Err(e) => self.stop(e.to_string(), true),

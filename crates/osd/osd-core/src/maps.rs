@@ -148,6 +148,7 @@ impl OsdCore {
         }
 
         self.update_hb_peers();
+        self.push_failure(&old, store);
         self.out.push(OsdEffect::RequireFeatures(newest.required_features()));
         self.take_held(store);
         self.take_waiting(store);
@@ -173,6 +174,8 @@ impl OsdCore {
                 let up_from = map.info(me).map_or(Epoch(0), |i| i.up_from);
                 if up_from > self.mon.boot_epoch {
                     self.phase = Phase::Active;
+                    self.reach = None;
+                    self.leases.booted(up_from);
                     self.sb.mounted = up_from;
                     // Space messages that were sent on sessions that have ended may be lost.
                     self.space.begin_anew();

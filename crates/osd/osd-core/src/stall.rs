@@ -7,7 +7,6 @@ use crate::core::OsdCore;
 use crate::event::LogLevel;
 use messages::stall::DiskStall;
 use objstore::ObjectStore;
-use types::osdmap::{flag, state};
 
 impl OsdCore {
     pub(crate) fn on_disk_stalled(&mut self, stall: DiskStall) {
@@ -44,9 +43,7 @@ impl OsdCore {
     /// its peers.
     pub(crate) fn is_silent(&self) -> bool {
         let map = self.arriving.back().unwrap_or(&self.map);
-        self.stalls.is_stalled
-            && !map.has_flag(flag::NODOWN)
-            && map.state_of(self.cfg.whoami) & state::NODOWN == 0
+        self.stalls.is_stalled && !map.is_nodown(self.cfg.whoami)
     }
 
     /// True when the OSD must not ask to be marked up.

@@ -11,17 +11,14 @@ const NEIGHBOURS: usize = 10;
 /// `mon_osd_min_down_reporters`.
 const REPORTING_HOSTS: usize = 2;
 
-/// The next OSDs by number, and our share of the next hosts' OSDs. All of them are up.
-pub(crate) fn watched_by(map: &OsdMap, me: OsdId) -> Vec<OsdId> {
+/// The next OSDs by number that are up.
+pub(crate) fn neighbours(map: &OsdMap, me: OsdId) -> impl Iterator<Item = OsdId> {
     let after = (me.0 + 1..map.max_osd).chain(0..me.0).map(OsdId);
-    let mut watched: Vec<OsdId> = after.filter(|osd| map.is_up(*osd)).take(NEIGHBOURS).collect();
-
-    watched.extend(share_of_hosts(&hosts(map), me));
-    watched
+    after.filter(|osd| map.is_up(*osd)).take(NEIGHBOURS)
 }
 
-/// The OSDs that are up, by their bucket.
-fn hosts(map: &OsdMap) -> Vec<Vec<OsdId>> {
+/// The OSDs that are up, by their CRUSH bucket, by which the monitors count the reporters of a slow OSD.
+pub(crate) fn up_osds_by_bucket(map: &OsdMap) -> Vec<Vec<OsdId>> {
     let buckets = map.crush.buckets.iter().flatten().filter(|bucket| !map.crush.is_shadow(bucket.id));
     let is_up = |osd: &OsdId| osd.0 >= 0 && map.is_up(*osd);
     let hosts = buckets.map(|bucket| bucket.items.iter().copied().map(OsdId).filter(is_up).collect());
@@ -29,7 +26,7 @@ fn hosts(map: &OsdMap) -> Vec<Vec<OsdId>> {
 }
 
 /// A host's OSDs divide those of the next hosts among them.
-fn share_of_hosts(hosts: &[Vec<OsdId>], me: OsdId) -> Vec<OsdId> {
+pub(crate) fn share_of_hosts(hosts: &[Vec<OsdId>], me: OsdId) -> Vec<OsdId> {
     let place_in = |(host, osds): (usize, &Vec<OsdId>)| Some((host, osds.iter().position(|osd| *osd == me)?));
     let Some((our_host, our_rank)) = hosts.iter().enumerate().find_map(place_in) else { return Vec::new() };
 

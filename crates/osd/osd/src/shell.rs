@@ -514,6 +514,18 @@ impl Shell {
         }
     }
 
+    fn note_delivered_pings(&self) {
+        let Some(core) = self.core.get() else { return };
+        let undelivered = core.borrow().undelivered_pings();
+        for (osd, net) in undelivered {
+            let is_delivered =
+                self.osd_conns.borrow().get(&(osd, net)).is_some_and(|c| c.conn.is_delivered());
+            if is_delivered {
+                self.gather(OsdEvent::PingsDelivered { osd, net });
+            }
+        }
+    }
+
     /// Time passes; answers how long the loop may sleep.
     pub fn tick(&self) -> Duration {
         self.wake_in.set(Duration::from_secs(1));
@@ -535,6 +547,7 @@ impl Shell {
             self.poll_store();
         }
 
+        self.note_delivered_pings();
         self.gather(OsdEvent::Tick);
         self.flush();
         if chores_due {
@@ -646,8 +659,8 @@ impl Dispatcher for Side {
         Some(Box::new(self.shell.authenticator.accept(info)))
     }
 
-    fn client_auth(&self, peer_type: EntityType, _peer: &AddrVec) -> Option<Box<dyn ClientAuth>> {
-        self.shell.link.get()?.client_auth(peer_type)
+    fn client_auth(&self, peer_type: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
+        self.shell.link.get()?.client_auth(peer_type, addrs)
     }
 
     fn on_connect(&self, conn: &Connection) {

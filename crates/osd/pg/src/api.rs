@@ -122,7 +122,7 @@ pub enum PgEvent {
     MarkUnfoundLost(crate::lost::state::LostMode),
     /// Time passes (about once a second): watch timeouts, trimming.
     Tick,
-    /// Some OSD has granted us a lease since [`PgEffect::NeedLease`].
+    /// Since [`PgEffect::NeedLease`] some OSD has granted us a lease, or an old one may have ended.
     LeaseRenewed,
     /// There may be space for what waits since [`PgEffect::NeedSpace`].
     SpaceReserved,
@@ -372,6 +372,7 @@ pub enum Planted {
     WaitsForDeadStandIn,
     DropsHeldMessages,
     ShortestShardLogWins,
+    LeaseOutlastsDetector,
 }
 
 impl PgConfig {

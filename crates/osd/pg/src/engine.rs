@@ -364,6 +364,11 @@ impl Engine {
         self.watches.session_closed(now, osd_ops::SessionId(session.0));
     }
 
+    /// True when [`Engine::tick`] has something to do.
+    pub fn has_timer_due(&self, now: Utime) -> bool {
+        !self.expired.is_empty() || self.watches.next_deadline().is_some_and(|at| at <= now)
+    }
+
     /// Time passes: watch and notify timeouts. Objects whose watches expired are returned for
     /// [`Engine::expire_watches`].
     pub fn tick(&mut self, now: Utime, out: &mut Vec<PgEffect>) -> Vec<HObject> {

@@ -12,6 +12,9 @@
 //! Times are monotonic (`mono`, since boot): a step of the wall clock must not stretch a lease. Times never
 //! leave the OSD; only durations travel.
 //!
+//! Leases are short where a failed host is found quickly. Then only those in use are renewed, and the first
+//! request after a pause waits for one ping.
+//!
 //! Two things are elsewhere on purpose. The heartbeats of osd-core carry the grants. [`crate::Pg`] knows
 //! the intervals, and so the OSDs to wait for.
 
@@ -122,6 +125,8 @@ struct Peer {
     usable: Option<Grant>,
     /// On one that is to come.
     pending: Option<Grant>,
+    /// When a PG has last needed its lease.
+    used_at: Option<Duration>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -129,6 +134,8 @@ pub struct Leases {
     off: bool,
     closed: bool,
     duration: Duration,
+    /// No process of any OSD has granted a longer lease.
+    longest: Duration,
     epoch: Epoch,
     peers: BTreeMap<OsdId, Peer>,
     granted: BTreeMap<OsdId, BTreeMap<Epoch, Duration>>,
@@ -140,9 +147,9 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// `duration` is how long a lease lasts.
+    /// Leases last `duration`, and none has ever lasted longer.
     pub fn new(duration: Duration) -> Leases {
-        Leases { duration, ..Leases::default() }
+        Leases { duration, longest: duration, ..Leases::default() }
     }
 
     /// For tests of other things: primaries serve without leases and nobody waits.
@@ -158,6 +165,7 @@ impl Leases {
     /// Changes how long leases last from now on.
     pub fn set_duration(&mut self, duration: Duration) {
         self.duration = duration;
+        self.longest = duration.max(self.longest);
     }
 
     /// How long a lease lasts.
@@ -165,9 +173,21 @@ impl Leases {
         self.duration
     }
 
+    /// How long a lease may last of which nothing is known.
+    pub(crate) fn longest(&self) -> Duration {
+        self.longest
+    }
+
     /// The process has started with maps up to `epoch`: what the one before it granted is not known.
     pub fn started(&mut self, epoch: Epoch, mono: Duration) {
-        self.forgotten = Some((epoch, mono + self.duration));
+        self.forgotten = Some((epoch, mono + self.longest));
+    }
+
+    /// This process is up since `up_from`. From that map on nobody counts on the one before it.
+    pub fn booted(&mut self, up_from: Epoch) {
+        if let Some((epoch, _)) = &mut self.forgotten {
+            *epoch = Epoch(up_from.0.saturating_sub(1)).min(*epoch);
+        }
     }
 
     /// The OSD is about to say that it is dead: it answers no client any more.
@@ -248,6 +268,18 @@ impl Leases {
     /// Until when `osd` has granted a lease, to a PG whose interval began in epoch `since`.
     pub(crate) fn lease_of(&self, osd: OsdId, since: Epoch) -> Option<Duration> {
         self.peers.get(&osd)?.usable.filter(|g| g.epoch >= since).map(|g| g.until)
+    }
+
+    /// A PG needs the lease of `osd` now.
+    pub(crate) fn note_use(&mut self, osd: OsdId, mono: Duration) {
+        if let Some(peer) = self.peers.get_mut(&osd) {
+            peer.used_at = Some(mono);
+        }
+    }
+
+    /// True when a PG has needed the lease of `osd` at `since` or later.
+    pub fn was_used(&self, osd: OsdId, since: Duration) -> bool {
+        self.peers.get(&osd).and_then(|peer| peer.used_at).is_some_and(|at| at >= since)
     }
 
     // ---- what we have granted ---------------------------------------------------------------------------
@@ -394,6 +426,16 @@ mod tests {
             "it began after the start"
         );
         assert!(l.remaining(secs(66), |_, _| true).0.is_empty());
+    }
+
+    #[test]
+    fn a_process_with_short_leases_honours_the_long_ones_of_its_predecessor() {
+        let mut l = one_peer(10);
+        l.set_duration(secs(1));
+        l.started(Epoch(10), secs(50));
+
+        assert_eq!(l.grant(P, secs(50)), secs(1));
+        assert_eq!(bound(&l.grants(secs(50)), OsdId(7), Epoch(10), Epoch(10)), secs(66));
     }
 
     #[test]

@@ -18,7 +18,12 @@ use types::{Epoch, HObject, OsdId};
 impl Pg {
     /// True when clients may be answered now. Asks for leases when they lack.
     pub(crate) fn may_answer(&mut self, ctx: &mut PgCtx<'_>) -> bool {
-        if self.reset_due || ctx.leases.is_closed() || !self.waited(ctx) {
+        if self.reset_due || ctx.leases.is_closed() {
+            return false;
+        }
+        if !self.waited(ctx) {
+            // The OSD comes back to PGs that wait for leases more often than ticks come.
+            ctx.out.push(PgEffect::NeedLease(Vec::new()));
             return false;
         }
         if self.holds_lease(ctx.leases, ctx.mono) {
@@ -32,6 +37,7 @@ impl Pg {
         let mut until = Duration::MAX;
         let mut lack = Vec::new();
         for m in self.other_acting_osds() {
+            ctx.leases.note_use(m, ctx.mono);
             let acked = self.primary.serving.with_acks.get(&m).copied();
             let lease = acked.max(ctx.leases.lease_of(m, since)).unwrap_or_default();
             until = until.min(lease);
@@ -66,7 +72,11 @@ impl Pg {
 
     /// Clients may be answered, perhaps: what waited for that goes on.
     pub(crate) fn resume(&mut self, ctx: &mut PgCtx<'_>) {
-        if !self.serves() || !self.may_answer(ctx) {
+        // An idle PG must not ask for leases.
+        let serving = &self.primary.serving;
+        let has_ops = !serving.ready.is_empty() || !self.waiting_for_active.is_empty();
+        let is_held_up = has_ops || serving.laggy || serving.waiting;
+        if !is_held_up || !self.serves() || !self.may_answer(ctx) {
             return;
         }
 
@@ -162,7 +172,7 @@ impl Pg {
                     false => s.heard.get(m).map(|all| bound(all, osd, i.first, i.last)),
                 })
                 .min()
-                .unwrap_or(ctx.mono + ctx.leases.duration());
+                .unwrap_or(ctx.mono + ctx.leases.longest());
 
             if until > ctx.mono {
                 old.push(Old { osd, last: i.last, until });

@@ -388,7 +388,10 @@ impl Pg {
             PgEvent::Committed(token) => self.committed(ctx, token),
             PgEvent::MarkUnfoundLost(mode) => self.begin_marking(ctx, mode),
             PgEvent::Tick => self.tick(ctx),
-            PgEvent::LeaseRenewed => self.resume(ctx),
+            PgEvent::LeaseRenewed => {
+                self.forget_the_dead(ctx);
+                self.resume(ctx);
+            }
             PgEvent::SpaceReserved => self.retry_for_space(ctx),
             PgEvent::Fetched => self.fetched(ctx),
             PgEvent::BudgetRefilled => self.run_jobs(ctx),

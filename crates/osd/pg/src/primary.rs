@@ -443,7 +443,7 @@ impl Pg {
                 self.tell_stable(ctx);
 
                 // A watcher that cannot be answered is not late.
-                if self.serves() && self.may_answer(ctx) {
+                if self.serves() && self.engine.has_timer_due(ctx.uptime()) && self.may_answer(ctx) {
                     for oid in self.engine.tick(ctx.uptime(), ctx.out) {
                         self.expire_watches(ctx, &oid);
                     }

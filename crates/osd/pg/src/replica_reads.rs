@@ -114,6 +114,10 @@ impl Pg {
             return true;
         }
 
+        for osd in self.other_acting_osds() {
+            ctx.leases.note_use(osd, ctx.mono);
+        }
+
         let interval = self.interval();
         let has_expired = |osd: &OsdId| ctx.leases.lease_of(*osd, interval).unwrap_or_default() <= ctx.mono;
         let expired: Vec<OsdId> = self.other_acting_osds().filter(has_expired).collect();

@@ -429,8 +429,8 @@ impl Dispatcher for Osd {
         None
     }
 
-    fn client_auth(&self, peer_type: EntityType, _peer: &AddrVec) -> Option<Box<dyn ClientAuth>> {
-        self.link.get()?.client_auth(peer_type)
+    fn client_auth(&self, peer_type: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
+        self.link.get()?.client_auth(peer_type, addrs)
     }
 
     fn on_connect(&self, conn: &Connection) {

@@ -151,12 +151,15 @@ impl World {
 
     pub(crate) fn on_client_tick(&mut self, c: usize) {
         self.client_event(c, Event::Tick);
-        self.after(SEC, Ev::ClientTick(c));
+        let wait = if self.opts.outages && self.clients[c].core.has_late_requests() { 200 * MS } else { SEC };
+        self.after(wait, Ev::ClientTick(c));
     }
 
     fn client_answered(&mut self, c: usize, id: AskId, answer: &Answer) {
         let Some(op) = self.clients[c].ops.remove(&id.0) else { return };
         self.stats.ops += 1;
+        self.check_wait(c, op.since);
+
         let name = &op.name;
         let checked = if self.is_object_forfeited(op.pool, name) {
             self.oracle.forget(name);

@@ -21,6 +21,7 @@ pub mod options;
 pub mod oracle;
 pub mod osd;
 pub mod osd_shell;
+pub mod outages;
 mod pacing;
 mod pools;
 pub mod redundancy;

@@ -29,6 +29,13 @@ impl World {
         if self.rng.chance(self.net.spike_permille) {
             d += self.rng.below(40 * MS);
         }
+
+        // TCP sends it again, and doubles its wait each time.
+        let mut timeout = 200 * MS;
+        while self.net.loss_permille > 0 && self.rng.chance(self.net.loss_permille) {
+            d += timeout;
+            timeout *= 2;
+        }
         d
     }
 
@@ -43,7 +50,7 @@ impl World {
         }
 
         self.trace.mix(self.now, 1, sid, chan.code());
-        if !self.net.reaches(a.node, b.node) || self.dark(b.node) {
+        if !self.is_acknowledged(a.node, b.node, chan, 0) {
             let wait = self.rng.range(200 * MS, SEC);
             return self.after(wait, Ev::Handshake(sid));
         }
@@ -85,6 +92,23 @@ impl World {
         for dir in 0..2 {
             self.schedule(sid, dir);
         }
+    }
+
+    /// True when the kernel of `to` gets a message of this size, and its acknowledgement comes back.
+    fn is_acknowledged(&self, from: Node, to: Node, chan: Chan, bytes: usize) -> bool {
+        self.net.carries(from, to, chan, bytes) && self.net.carries(to, from, chan, 0) && !self.dark(to)
+    }
+
+    /// True when the peer's kernel has acknowledged all that the opener of a session has sent.
+    pub(crate) fn is_delivered(&self, sid: Sid) -> bool {
+        let Some(s) = self.net.sessions.get(&sid) else { return false };
+        let [from, to] = s.ends;
+        let queue = &s.dirs[0].queue;
+        let largest = queue.iter().map(|(_, msg)| msg.len()).max().unwrap_or(0);
+        let has_arrived = !s.dirs[0].has_gap && queue.iter().all(|(at, _)| *at <= self.now);
+        has_arrived
+            && self.alive(to.node, to.inc)
+            && self.is_acknowledged(from.node, to.node, s.chan, largest)
     }
 
     /// Ends both sides at once, telling end `tell`.
@@ -140,7 +164,8 @@ impl World {
         let to = s.ends[1 - dir];
         let chan = s.chan;
         let ended = s.ended[1 - dir];
-        if !self.net.passes(from.node, to.node) {
+        let bytes = s.dirs[dir].queue.front().map_or(0, |(_, msg)| msg.len());
+        if !self.net.carries(from.node, to.node, chan, bytes) {
             // Held until the partition heals.
             return;
         }

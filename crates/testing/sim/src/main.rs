@@ -27,7 +27,8 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
                  no-undo, undo-dropped-early, undo-forgets-data, longest-shard-log-wins, delta-forgets-old-data;
                  with --cruel: peered-counts-as-started, lost-osd-vouches, new-disk-vouches, gap-counts-as-idle,
                  skips-kept-maps, purges-while-unfound, waits-for-dead-stand-in, drops-held-messages,
-                 shortest-shard-log-wins, trim-without-primary
+                 shortest-shard-log-wins, trim-without-primary; with --outages: lease-outlasts-detector
+--outages        hosts fail in whole or in part, with the default timers, and requests have a deadline
 --cruel          faults last, an operator acts meanwhile, and all bounds are small
 --only FAULT     only this kind of fault, named as in the summary
 --erasure        the pools are erasure coded, with a profile that the seed draws
@@ -83,6 +84,7 @@ fn parse() -> Result<Args, String> {
             }
             "--erasure" => a.opts.erasure = true,
             "--cruel" => a.opts.cruel = true,
+            "--outages" => a.opts.outages = true,
             "--resize" => a.opts.resize = true,
             "--upgrade" => a.opts.upgrade = true,
             "--long-absence" => a.opts.long_absence = true,
@@ -102,6 +104,12 @@ fn parse() -> Result<Args, String> {
 
     if a.opts.erasure && a.opts.upgrade {
         return Err("--erasure needs format level 3, and --upgrade begins at level 1".to_owned());
+    }
+
+    if a.opts.outages && (a.opts.cruel || a.opts.upgrade || a.opts.only.is_some()) {
+        return Err(
+            "--outages has its own faults: it goes with none of --cruel, --upgrade and --only".to_owned()
+        );
     }
 
     Ok(a)
@@ -150,6 +158,7 @@ fn main() -> ExitCode {
     let mut repairs = 0;
     let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
     let mut blocking: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut longest_waits: BTreeMap<&str, u64> = BTreeMap::new();
     std::thread::scope(|scope| {
         for _ in 0..args.threads {
             let tx = tx.clone();
@@ -189,6 +198,11 @@ fn main() -> ExitCode {
 
             for (k, n) in &o.stats.blocking_reads {
                 *blocking.entry(k).or_default() += n;
+            }
+
+            for (outage, wait) in &o.stats.longest_waits {
+                let longest = longest_waits.entry(outage).or_default();
+                *longest = (wait / sim::clock::MS).max(*longest);
             }
 
             if args.one {
@@ -242,6 +256,9 @@ fn main() -> ExitCode {
         "{fast_reads} reads took the fast path; {twins} plain reads were compared with the general path"
     );
     println!("blocking reads after the mount: {blocking:?}");
+    if args.opts.outages {
+        println!("longest waits in ms: {longest_waits:?}");
+    }
     failed.sort_by_key(|o| o.seed);
 
     if args.opts.inject.is_some() {
@@ -271,7 +288,8 @@ fn main() -> ExitCode {
         let pools = if args.opts.erasure { " --erasure" } else { "" };
         let load = if args.opts.thin_image { " --thin-image" } else { "" };
         let cruel = if args.opts.cruel { " --cruel" } else { "" };
-        println!("\nreplay: cargo xtask sim{cruel}{pools}{load} --seed {} --trace", o.seed);
+        let outages = if args.opts.outages { " --outages" } else { "" };
+        println!("\nreplay: cargo xtask sim{cruel}{outages}{pools}{load} --seed {} --trace", o.seed);
     }
 
     println!(

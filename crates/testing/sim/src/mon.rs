@@ -90,7 +90,7 @@ impl MonNode {
         // Sessions of entities without a key are ended by the monitor.
         let mut keyring =
             vec![entity(EntityType::MON, String::new()), entity(EntityType::CLIENT, "admin".to_owned())];
-        keyring.extend((0..16).map(|i| entity(EntityType::OSD, i.to_string())));
+        keyring.extend((0..24).map(|i| entity(EntityType::OSD, i.to_string())));
 
         let made = MkfsConfig { monmap, fsid, keyring, options: config.clone() };
         let disk = mon_core::mkfs_at(level, &made, &*env).expect("a new store");

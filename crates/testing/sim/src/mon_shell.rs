@@ -18,7 +18,7 @@ impl World {
             return;
         }
 
-        let now = self.utime();
+        let now = self.clock_of(Node::Mon);
         self.mon.env.now.set(now);
         self.mon.inc += 1;
 
@@ -102,7 +102,7 @@ impl World {
 
     /// Gives the monitor one event and carries out what it wants.
     pub fn mon_event(&mut self, event: MonEvent) {
-        let now = self.utime();
+        let now = self.clock_of(Node::Mon);
         self.mon.env.now.set(now);
         let Some(core) = self.mon.core.as_mut() else { return };
         let effects = core.handle(now, event);

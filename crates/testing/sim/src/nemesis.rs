@@ -8,9 +8,11 @@ use crate::clock::SEC;
 use crate::net::Node;
 use crate::options::Options;
 use crate::tight::is_tight_run;
+use osd_core::heartbeat::HbConfig;
 use pg::PgConfig;
 use rng::Rng;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Kinds of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -123,6 +125,8 @@ pub struct Nemesis {
     pub lasts: u64,
     /// Heartbeat grace in seconds.
     pub grace_secs: u64,
+    /// `osd_heartbeat_host_grace`.
+    host_grace_secs: u64,
     log_entries: usize,
     out_after_secs: u64,
     pub(crate) chunk: u64,
@@ -163,6 +167,7 @@ impl Nemesis {
             paused: false,
             lasts: rng.range(20, 60) * SEC,
             grace_secs: *rng.pick(&[3, 4, 6]),
+            host_grace_secs: *Rng::stream(seed, 71).pick(&[0, 1, 2]),
             // On a disk of a few MiB long logs would leave no space for anything else.
             log_entries: (*rng.pick(&[10, 40, 500, 500])).min(if is_tight_run(seed, opts) {
                 40
@@ -182,6 +187,8 @@ impl Nemesis {
         let o = |k: &str, v: String| (k.to_owned(), v);
         BTreeMap::from([
             o("osd_heartbeat_grace", self.grace_secs.to_string()),
+            o("osd_heartbeat_host_grace", self.host_grace_secs.to_string()),
+            o("osd_max_markdown_period", "60".to_owned()),
             o("osd_heartbeat_interval", "1".to_owned()),
             o("mon_osd_min_down_reporters", "1".to_owned()),
             o("mon_osd_min_up_ratio", "0".to_owned()),
@@ -192,6 +199,18 @@ impl Nemesis {
             o("osd_pool_default_pg_autoscale_mode", "off".to_owned()),
             o("mon_allow_pool_delete", "true".to_owned()),
         ])
+    }
+
+    /// The OSDs' side of these.
+    pub fn hb_config(&self) -> HbConfig {
+        let grace = Duration::from_secs(self.grace_secs);
+        HbConfig {
+            interval: Duration::from_secs(1),
+            grace,
+            host_grace: Duration::from_secs(self.host_grace_secs),
+            lease_max: pg::Leases::duration_for(grace),
+            report_again: Duration::from_secs(2),
+        }
     }
 
     /// Options of PGs.

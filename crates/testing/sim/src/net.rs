@@ -6,6 +6,7 @@
 //! it heals, as TCP does.
 
 use messages::Message;
+use osd_core::heartbeat::HbNet;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use types::{AddrType, EntityAddr};
@@ -45,6 +46,14 @@ impl Chan {
     /// Sessions that a break ends, instead of being taken up again.
     pub fn is_lossy(self) -> bool {
         self != Chan::Osd(osd_core::Net::Cluster)
+    }
+
+    /// The network that carries it.
+    pub fn network(self) -> HbNet {
+        match self {
+            Chan::Osd(osd_core::Net::Cluster | osd_core::Net::HbBack) => HbNet::Back,
+            _ => HbNet::Front,
+        }
     }
 }
 
@@ -111,6 +120,10 @@ pub struct Net {
     pub blocked: BTreeSet<(Node, Node)>,
     /// Those of them that the end of a passing cut leaves blocked.
     pub severed: BTreeSet<(Node, Node)>,
+    /// Directions of one network in which only messages below so many bytes pass.
+    pub frame_limits: BTreeMap<(Node, Node, HbNet), usize>,
+    /// Packets in 1000 that are lost, and sent again.
+    pub loss_permille: u64,
     /// Delays in nanoseconds: least, and spread.
     pub delay: (u64, u64),
     /// Messages in 1000 that take long.
@@ -143,6 +156,11 @@ impl Net {
     /// True when messages pass both ways.
     pub fn reaches(&self, a: Node, b: Node) -> bool {
         self.passes(a, b) && self.passes(b, a)
+    }
+
+    /// True when a message of this size passes from `a` to `b` in a session of this kind.
+    pub fn carries(&self, a: Node, b: Node, chan: Chan, bytes: usize) -> bool {
+        self.passes(a, b) && self.frame_limits.get(&(a, b, chan.network())).is_none_or(|limit| bytes < *limit)
     }
 
     /// Drops a session that both ends have left.

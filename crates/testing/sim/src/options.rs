@@ -21,6 +21,8 @@ pub struct Options {
     pub thin_image: bool,
     /// Faults last, an operator acts meanwhile, and bounds are small ([`crate::cruel`]).
     pub cruel: bool,
+    /// Hosts fail in whole or in part, and requests have a deadline ([`crate::outages`]).
+    pub outages: bool,
     /// No faults at all.
     pub healthy: bool,
     /// Only this kind of fault.
@@ -66,7 +68,7 @@ pub enum Inject {
     LogsIgnoreSpace,
     /// A bug of erasure coded pools. The run has such pools.
     Shards(pg::Planted),
-    /// A safeguard of the OSDs is left out. Only cruel runs find that.
+    /// A safeguard of the OSDs is left out. Only cruel runs or outages find that.
     Safeguard(pg::Planted),
     /// The same in the monitor.
     Mon(mon_core::Planted),
@@ -76,7 +78,7 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 35] = [
+    pub const ALL: [(&'static str, Inject); 36] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -108,6 +110,7 @@ impl Inject {
         ("waits-for-dead-stand-in", Inject::Safeguard(pg::Planted::WaitsForDeadStandIn)),
         ("drops-held-messages", Inject::Safeguard(pg::Planted::DropsHeldMessages)),
         ("shortest-shard-log-wins", Inject::Safeguard(pg::Planted::ShortestShardLogWins)),
+        ("lease-outlasts-detector", Inject::Safeguard(pg::Planted::LeaseOutlastsDetector)),
         ("trim-without-primary", Inject::Mon(mon_core::Planted::TrimWithoutPrimary)),
         ("overwrite-shared-unit", Inject::Store(store_core::Planted::OverwriteSharedUnit)),
         ("stale-space-map", Inject::Store(store_core::Planted::StaleSpaceMap)),

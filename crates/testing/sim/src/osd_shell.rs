@@ -94,7 +94,7 @@ impl World {
             return;
         }
 
-        let now = self.utime();
+        let now = self.clock_of(Node::Osd(i));
         let mono = self.mono(i);
         let has_hard_disk = self.has_hard_disk(i);
         let node = &mut self.osds[i];
@@ -137,8 +137,9 @@ impl World {
 
         let mut addrs: BTreeMap<Net, EntityAddr> = BTreeMap::new();
         for net in [Net::Public, Net::Cluster, Net::HbBack, Net::HbFront] {
-            let port = 6800 + (inc as u16 % 1000) * 8 + net as u16;
-            let addr = address(Node::Osd(i), inc, port);
+            let slot = (i % self.outages.osds_per_host) as u16;
+            let port = 6800 + slot * 8000 + (inc as u16 % 1000) * 8 + net as u16;
+            let addr = address(Node::Osd(self.host_of(i)), inc, port);
             addrs.insert(net, addr);
             let end = End { node: Node::Osd(i), inc };
             self.net.book.insert(addr, Listener { end, chan: Chan::Osd(net) });
@@ -148,9 +149,9 @@ impl World {
         let at = |net: Net| AddrVec(vec![addrs[&net]]);
         let mut cfg = OsdConfig::new(OsdId(i as i32));
         cfg.fsid = self.fsid;
-        cfg.heartbeat.interval = Duration::from_millis(1000);
-        cfg.heartbeat.grace = Duration::from_secs(self.nemesis.grace_secs);
-        cfg.heartbeat.report_again = Duration::from_secs(2);
+        if !self.opts.outages {
+            cfg.heartbeat = self.nemesis.hb_config();
+        }
 
         cfg.beacon_interval = Duration::from_secs(60);
         cfg.pg = self.nemesis.pg_config();
@@ -241,7 +242,7 @@ impl World {
 
     /// Gives the core one event and carries out what it wants.
     pub fn osd_event(&mut self, i: usize, event: OsdEvent) {
-        let now = (self.utime(), self.mono(i));
+        let now = (self.clock_of(Node::Osd(i)), self.mono(i));
         let Some(run) = self.osds[i].run.as_mut() else { return };
         let mut effects = Vec::new();
         let level = run.store.level();
@@ -513,12 +514,22 @@ impl World {
             run.store.store.trim();
         }
 
+        self.note_delivered_pings(i);
         self.osd_event(i, OsdEvent::Tick);
         if let Some(run) = self.osds[i].run.as_mut()
             && run.wake_at <= now
         {
             run.wake_at = now + SEC;
             self.after(SEC, Ev::OsdTick(i, inc));
+        }
+    }
+
+    fn note_delivered_pings(&mut self, i: usize) {
+        let Some(run) = &self.osds[i].run else { return };
+        let mut pings = run.core.undelivered_pings();
+        pings.retain(|peer| run.conns.get(peer).is_some_and(|(_, sid)| self.is_delivered(*sid)));
+        for (osd, net) in pings {
+            self.osd_event(i, OsdEvent::PingsDelivered { osd, net });
         }
     }
 

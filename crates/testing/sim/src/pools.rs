@@ -6,7 +6,8 @@ use ec::Profile;
 
 impl World {
     pub(crate) fn place_in_crush(&mut self, osd: usize) {
-        let place = format!(r#""id":{osd},"weight":1.0,"args":["host=h{osd}","root=default"]"#);
+        let host = self.host_of(osd);
+        let place = format!(r#""id":{osd},"weight":1.0,"args":["host=h{host}","root=default"]"#);
         self.command(format!(r#"{{"prefix":"osd crush create-or-move",{place}}}"#));
     }
 

@@ -35,6 +35,9 @@ impl Redundancy {
         Redundancy { profile: Some(Profile { k, m, matrix }), size: k + m, min_size }
     }
 
+    /// For two storage hosts.
+    pub const PAIR: Redundancy = Redundancy { profile: None, size: 2, min_size: 1 };
+
     /// The copies of an object that may be lost.
     pub fn spare(&self) -> usize {
         self.profile.map_or(self.size - 1, |profile| profile.m)

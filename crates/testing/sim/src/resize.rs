@@ -46,7 +46,7 @@ impl Resizer {
             )
         );
 
-        let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
+        let drawn = rng.chance(333) && !opts.healthy && !opts.outages && opts.only.is_none();
         // A disk of a few MiB has no space for the many maps of a resize.
         let enabled = ((drawn || needed) && !crate::tight::is_tight_run(seed, opts)) || opts.resize;
         let gap = (enabled && rng.chance(20)) || opts.long_absence;

@@ -64,13 +64,15 @@ impl World {
             self.after(MS, Ev::ClientNext(c));
         }
 
-        if !self.opts.healthy {
+        if !self.opts.healthy && !self.opts.outages {
             self.start_faults();
         }
 
         self.plan_resize();
         if self.opts.cruel {
             self.be_cruel();
+        } else if self.opts.outages {
+            self.suffer_outages();
         } else {
             self.run_until(self.now + self.nemesis.lasts, |_| false);
         }
@@ -95,10 +97,20 @@ impl World {
         }
     }
 
-    fn settle_and_check(&mut self) {
+    /// Runs until the cluster is well again; false if it does not get there.
+    pub(crate) fn settle(&mut self) -> bool {
         let deadline = self.now + HEALING + self.time_asleep();
-        if !self.run_until(deadline, World::is_settled) {
-            return self.unsettled();
+        let is_settled = self.run_until(deadline, World::is_settled);
+        if !is_settled {
+            self.unsettled();
+        }
+
+        is_settled
+    }
+
+    fn settle_and_check(&mut self) {
+        if !self.settle() {
+            return;
         }
 
         if self.opts.cruel {

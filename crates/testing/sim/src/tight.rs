@@ -15,7 +15,7 @@ pub fn is_tight(seed: u64) -> bool {
 
 /// The same for a run. A cruel one has room, or it could not tell a PG that must serve from a full one.
 pub(crate) fn is_tight_run(seed: u64, opts: &Options) -> bool {
-    is_tight(seed) && !opts.cruel
+    is_tight(seed) && !opts.cruel && !opts.outages
 }
 
 /// Size of an OSD's disk. On the smallest, logs and maps must give way.

@@ -13,6 +13,7 @@ use crate::net::{Net, Node};
 use crate::options::{Inject, Options};
 use crate::oracle::Oracle;
 use crate::osd::OsdNode;
+use crate::outages::state::Outages;
 use crate::redundancy::Redundancy;
 use crate::trace::Trace;
 use crate::workload::Workload;
@@ -57,6 +58,8 @@ pub struct Stats {
     pub blocking_compressions: u64,
     /// Newest map.
     pub epochs: u64,
+    /// The longest time that a request has taken, by outage.
+    pub longest_waits: BTreeMap<&'static str, u64>,
     /// Objects compared between replicas.
     pub objects_compared: u64,
 }
@@ -92,6 +95,9 @@ pub struct World {
     pub rot: crate::rot::Rot,
     /// The faults that last.
     pub cruelty: Cruelty,
+    pub outages: Outages,
+    /// Wall clocks that stand still, and what they show.
+    pub stalled_clocks: BTreeMap<Node, Utime>,
     /// Counters.
     pub stats: Stats,
     pub fsid: Fsid,
@@ -111,18 +117,22 @@ impl World {
         let mut fsid = [0; 16];
         rng.fill(&mut fsid);
         let fsid = Fsid::from_random(fsid);
-        let redundancy =
-            Redundancy::new(seed, opts.erasure || matches!(opts.inject, Some(Inject::Shards(_))));
-        let is_erasure = redundancy.profile.is_some();
+        let is_erasure = opts.erasure || matches!(opts.inject, Some(Inject::Shards(_)));
+        let is_pair = opts.outages && !is_erasure && seed.is_multiple_of(5);
+        let redundancy = if is_pair { Redundancy::PAIR } else { Redundancy::new(seed, is_erasure) };
         let spare_osds = u64::from(opts.cruel) + rng.below(if is_erasure { 2 } else { 4 });
-        let osds = redundancy.size + spare_osds as usize;
+        let outages = Outages::new(seed, &opts);
+        let osds = match opts.outages {
+            true => (redundancy.size + outages.spare_hosts) * outages.osds_per_host,
+            false => redundancy.size + spare_osds as usize,
+        };
 
         let is_ordinary = !opts.healthy && opts.only.is_none() && opts.inject.is_none() && !is_erasure;
-        let upgrade = Upgrade::new(seed, is_ordinary, opts.upgrade);
+        let upgrade = Upgrade::new(seed, is_ordinary && !opts.outages, opts.upgrade);
         let level = if upgrade.enabled { StorageLevel::V1 } else { StorageLevel::NEWEST };
 
         let cruelty = Cruelty::new(seed, osds, level);
-        let mut mon_options = nemesis.mon_options();
+        let mut mon_options = if opts.outages { Outages::mon_options() } else { nemesis.mon_options() };
         if opts.cruel {
             mon_options.extend(cruelty.bounds.mon_options());
         }
@@ -147,6 +157,8 @@ impl World {
             nemesis,
             rot: crate::rot::Rot::new(seed),
             cruelty,
+            outages,
+            stalled_clocks: BTreeMap::new(),
             stats: Stats::default(),
             fsid,
             violation: None,
@@ -162,6 +174,11 @@ impl World {
     /// The clock as processes see it.
     pub fn utime(&self) -> Utime {
         Utime::from_nanos(EPOCH_SECS * SEC + self.now)
+    }
+
+    /// The same for one process, whose clock may stand still.
+    pub fn clock_of(&self, node: Node) -> Utime {
+        self.stalled_clocks.get(&node).copied().unwrap_or(self.utime())
     }
 
     /// The monotonic clock of an OSD's host. Hosts were not started together, and their clocks do not run

@@ -30,6 +30,7 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/systemd/system/ceph.target", include_str!("../debian/ceph.target")),
     ("/usr/lib/systemd/system/ceph-mon.target", include_str!("../debian/ceph-mon.target")),
     ("/usr/lib/systemd/system/ceph-osd.target", include_str!("../debian/ceph-osd.target")),
+    ("/usr/lib/systemd/system/loligo.slice", include_str!("../debian/loligo.slice")),
     ("/usr/lib/systemd/system/ceph-mon@.service", include_str!("../debian/ceph-mon@.service")),
     ("/usr/lib/systemd/system/ceph-osd@.service", include_str!("../debian/ceph-osd@.service")),
     ("/usr/lib/systemd/system/loligo-mds@.service", include_str!("../debian/loligo-mds@.service")),

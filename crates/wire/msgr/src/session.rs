@@ -199,6 +199,11 @@ impl Session {
         }
     }
 
+    /// The transport that carries it, or is being opened for it.
+    pub fn transport(&self) -> Option<crate::TransportId> {
+        self.transport
+    }
+
     /// Messages sent and not acknowledged, or waiting for a transport.
     pub fn pending(&self) -> usize {
         self.queue.len() + self.sent.len()

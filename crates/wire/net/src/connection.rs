@@ -9,6 +9,7 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::rc::{Rc, Weak};
 use types::{AddrVec, EntityName, EntityType, Utime};
 
@@ -203,6 +204,23 @@ impl Connection {
     pub fn pending(&self) -> usize {
         let Some(m) = self.0.msgr.upgrade() else { return 0 };
         m.ep.borrow().session(self.0.id).map_or(0, Session::pending)
+    }
+
+    /// True when the peer's kernel has acknowledged all that was written. Its process may have read nothing.
+    pub fn is_delivered(&self) -> bool {
+        let Some(m) = self.0.msgr.upgrade() else { return false };
+        let Some(transport) = m.ep.borrow().session(self.0.id).and_then(Session::transport) else {
+            return false;
+        };
+        let Some(socket) = m.socks.borrow().get(&transport).and_then(|sock| sock.write.clone()) else {
+            return false;
+        };
+
+        let fd = (*socket).as_ref().as_raw_fd();
+        let mut unacknowledged: libc::c_int = 0;
+        // SAFETY: this request (`SIOCOUTQ` in tcp(7)) writes one int.
+        let result = unsafe { libc::ioctl(fd, libc::TIOCOUTQ, &raw mut unacknowledged) };
+        result == 0 && unacknowledged == 0
     }
 
     /// Ends the session now: what is written already still leaves, queued messages are dropped, no callback

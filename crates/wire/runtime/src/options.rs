@@ -314,6 +314,9 @@ options! {
     "osd_client_watch_timeout" Int "30" live "Seconds that a watch outlives its client";
     "osd_heartbeat_interval" Int "6" live "Seconds between heartbeats";
     "osd_heartbeat_grace" Int "20" live "Seconds until a silent peer is reported";
+    "osd_heartbeat_host_grace" Float "2" live "Seconds until the OSDs of a host that nobody reaches are marked down; 0 for no such shortcut";
+    "osd_max_markdown_count" Int "5" live "An OSD whose host is found silent more than half as often within the period is held down";
+    "osd_max_markdown_period" Int "600" live "Seconds in which the failures of a host that flaps are counted";
     "osd_heartbeat_stale" Int "600" live "Seconds beyond the grace until the monitors forget a failure report that is not repeated";
     "osd_heartbeat_min_peers" Int "10" kept "Peers to ping at least";
     "osd_mon_heartbeat_interval" Int "30" kept "Seconds between keepalives to the monitor";
@@ -421,6 +424,7 @@ options! {
     "rados_mon_op_timeout" Secs "0" start "Seconds until a command to the monitors fails; 0 for never";
     "client_mount_timeout" Secs "300" start "Seconds to reach the cluster";
     "objecter_tick_interval" Float "5" kept "Seconds between ticks";
+    "objecter_timeout" Float "10" kept "Seconds until a request counts as late";
 }
 
 #[cfg(test)]

@@ -174,6 +174,7 @@ pub const SCRIPTS: &[Row] = &[
     ("osd/full", "osd", 90, 1.2),
     ("osd/good_copies", "osd mon", 110, 0.2),
     ("osd/hard_disk", "osd", 8, 0.4),
+    ("osd/host_failures", "osd mon", 650, 0.7),
     ("osd/interruptions", "osd", 120, 0.6),
     ("osd/large_store", "osd", 90, 1.2),
     ("osd/lost_data", "osd", 20, 0.4),

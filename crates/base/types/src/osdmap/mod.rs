@@ -17,8 +17,10 @@ mod codec;
 mod create;
 mod encoding;
 mod fuzz;
+mod hosts;
 mod incremental;
 mod map;
+mod osd_flags;
 mod osd_info;
 mod placement;
 

@@ -48,6 +48,10 @@ impl MonCore {
         }
 
         let known = self.view.monmap().mons.contains_key(&report.name);
+        if let Some(client) = report.oldest_client.take_if(|_| known && !own) {
+            self.volatile.old_clients.told(&report.name, client);
+        }
+
         if !self.leads() {
             if own {
                 self.tell_leader(report);

@@ -11,9 +11,10 @@ use crate::session::Session;
 use crate::state::{PendingState, View, Work};
 use crate::volatile::VolatileState;
 use denc::DencError;
+use messages::silence::MOsdSilence;
 use messages::{
     MGetPoolStats, MGetPoolStatsReply, MLog, MLogAck, MMonGetVersion, MMonGetVersionReply, MMonMgrReport,
-    MOsdFailure, MPing, MStatfs, MStatfsReply, Message, PaxosHeader, Payload, kinds,
+    MOsdBoot, MOsdFailure, MPing, MStatfs, MStatfsReply, Message, PaxosHeader, Payload, kinds,
 };
 use mgr_core::pgmap::PgMap;
 use mgr_core::{ManagerEffects, Sender, space};
@@ -52,6 +53,7 @@ fn may_change(msg: &Message) -> bool {
         | kinds::OSD_BOOT
         | kinds::OSD_ALIVE
         | kinds::OSD_FAILURE
+        | kinds::LOLIGO_OSD_SILENCE
         | kinds::OSD_MARK_ME_DOWN
         | kinds::OSD_MARK_ME_DEAD
         | kinds::OSD_FULL
@@ -153,6 +155,8 @@ impl MonCore {
             kinds::MGR_COMMAND => self.mgr_command(id, msg.decode()?, msg.header.tid),
             kinds::POOLOP => self.pool_op(id, msg)?,
             kinds::OSD_FAILURE => return Ok(self.failure_report(id, msg.decode()?)),
+            kinds::LOLIGO_OSD_SILENCE => self.silence_report(id, msg.decode()?),
+            kinds::OSD_BOOT => return Ok(self.boot(id, msg.decode()?)),
             kinds::MGR_OPEN | kinds::MGR_REPORT | kinds::MGR_CLOSE | kinds::PG_STATS => {
                 return self.for_manager(id, msg);
             }
@@ -161,8 +165,7 @@ impl MonCore {
                 let work = &mut self.work;
                 let Some(s) = self.volatile.sessions.get(&id) else { return Ok(Response::Nothing) };
                 return match kind {
-                    kinds::OSD_BOOT
-                    | kinds::OSD_ALIVE
+                    kinds::OSD_ALIVE
                     | kinds::OSD_MARK_ME_DOWN
                     | kinds::OSD_MARK_ME_DEAD
                     | kinds::OSD_FULL
@@ -189,11 +192,28 @@ impl MonCore {
 
         let mut osd = self.work.pending(&self.view).osd;
         if m.target_osd != from {
-            return osd.failure(&self.view, s, from, m);
+            return osd.failure(&self.view, &self.volatile.sessions, s, from, m);
         }
 
         self.volatile.stalls.report(&self.view, &mut osd, &m);
         Response::Nothing
+    }
+
+    fn silence_report(&mut self, id: SessionId, m: MOsdSilence) {
+        let Some(from) = self.volatile.sessions.get(&id).and_then(Session::osd_id) else { return };
+        let mut osd = self.work.pending(&self.view).osd;
+        self.volatile.silences.report(&self.view, &mut osd, OsdId(from), m);
+    }
+
+    fn boot(&mut self, id: SessionId, m: MOsdBoot) -> Response {
+        let Some(s) = self.volatile.sessions.get(&id) else { return Response::Nothing };
+        let Some(from) = s.osd_id().map(OsdId) else { return Response::Nothing };
+        if self.volatile.silences.holds_out(&self.view, &self.volatile.manager.pgmap, from, &m) {
+            return Response::Nothing;
+        }
+
+        let PendingState { mut osd, mon, .. } = self.work.pending(&self.view);
+        osd.boot(&self.view, mon.level(), s, from, m)
     }
 
     /// A message for the built-in manager.
@@ -246,9 +266,8 @@ impl MonCore {
 
 fn of_osd(v: &View, work: &mut Work, s: &Session, msg: &Message) -> Result<Response, DencError> {
     let Some(from) = s.osd_id().map(OsdId) else { return Ok(Response::Nothing) };
-    let PendingState { mut osd, mon, .. } = work.pending(v);
+    let mut osd = work.pending(v).osd;
     Ok(match msg.header.kind {
-        kinds::OSD_BOOT => osd.boot(v, mon.level(), s, from, msg.decode()?),
         kinds::OSD_ALIVE => osd.alive(v, s, from, msg.decode()?),
         kinds::OSD_MARK_ME_DOWN => osd.mark_me_down(v, s, from, msg.decode()?),
         kinds::OSD_MARK_ME_DEAD => osd.mark_me_dead(v, from, msg.decode()?),

@@ -11,6 +11,7 @@ pub mod of_process;
 mod publish;
 mod report;
 pub mod rights;
+mod sessions;
 pub mod table;
 mod term;
 mod tick;

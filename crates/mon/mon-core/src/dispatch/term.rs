@@ -86,6 +86,8 @@ impl MonCore {
     fn begin_anew(&mut self) {
         self.restart_manager();
         self.follow_osdmap();
+        self.volatile.silences = Default::default();
+
         let own = &self.view.cfg.name;
         self.members.reports.retain(|name, _| name == own);
     }
@@ -170,6 +172,7 @@ impl MonCore {
             let name = self.view.cfg.name.clone();
             let report = self.members.reports.get(&name).cloned().unwrap_or_default();
             self.tell_leader(MemberReport { name, wants_global_ids: self.ids.refill_request(), ..report });
+            self.tell_oldest_client();
         }
     }
 

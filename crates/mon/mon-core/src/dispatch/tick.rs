@@ -1,14 +1,15 @@
 //! Time: every service of the leader does its regular work, and the manager's role with it.
 
 use crate::core::MonCore;
-use crate::event::{MonEffect, Role, SessionId};
+use crate::event::{MonEffect, Role};
 use crate::health;
 use crate::periodic::Job;
+use crate::volatile::reporting_session;
 use command::{Answer, CommandRequest};
 use mgr_core::ManagerEffects;
 use serde_json::Value;
 use types::osdmap::OsdMap;
-use types::{Errno, OsdId, Utime};
+use types::{Errno, Utime};
 
 impl MonCore {
     pub(crate) fn tick(&mut self) {
@@ -79,7 +80,8 @@ impl MonCore {
                 d.auth.rotate(&v.cfg.auth, &*v.env);
             }
             Job::MarkDown => {
-                d.osd.check_failures(v);
+                d.osd.check_failures(v, &self.volatile.sessions);
+                self.volatile.silences.review(v, &mut d.osd);
                 d.osd.silent_osds(v);
             }
             Job::MarkOut => d.osd.down_to_out(v),
@@ -134,6 +136,7 @@ impl MonCore {
         self.work.pending(&self.view).osd.restart_timeouts(now);
         self.volatile.manager.clock_stepped(now);
         self.volatile.probes.restart();
+        self.volatile.silences = Default::default();
         (self.map_changed, self.published.digests_sent) = (Utime::ZERO, Utime::ZERO);
         self.unserved_since = self.unserved_since.map(|since| since.min(now));
     }
@@ -203,7 +206,7 @@ impl MonCore {
         }
 
         for (osd, msg) in effects.to_osds {
-            let id = self.reporting(osd);
+            let id = reporting_session(&self.volatile.sessions, osd);
             self.effects.extend(id.map(|id| MonEffect::Send(id, msg)));
         }
 
@@ -233,13 +236,6 @@ impl MonCore {
     pub(super) fn run_mon_command(&mut self, command: &Value) -> Answer {
         let request = CommandRequest::parse(&[command.to_string()]).map_err(|text| (Errno::EINVAL, text))?;
         self.execute(request)
-    }
-
-    /// The session on which an OSD reports to the manager.
-    fn reporting(&self, osd: OsdId) -> Option<SessionId> {
-        let sessions = self.volatile.sessions.values();
-        let mut of_osd = sessions.filter(|s| s.peer.role == Role::Mgr && s.osd_id() == Some(osd.0));
-        of_osd.next_back().map(|s| s.id)
     }
 
     /// Sessions whose entity was removed end.

@@ -1,7 +1,7 @@
 //! OSDs that come and go: boot, and the end that an OSD reports of itself.
 
 use super::beacons::Beacon;
-use super::flags::{flags_of, set_state, set_weight};
+use super::flags::{set_state, set_weight};
 use super::state::Pending;
 use super::tick::may_lose_one;
 use crate::event::LogLevel;
@@ -87,7 +87,7 @@ impl Pending<'_> {
             self.metadata.set(osd.0.to_string(), metadata.clone());
         }
 
-        if map.has_flag(flag::NOUP) || flags_of(map, osd) & state::NOUP != 0 {
+        if map.has_flag(flag::NOUP) || map.flags_of(osd) & state::NOUP != 0 {
             return Response::Nothing;
         }
         if map.is_up(osd) {
@@ -104,7 +104,7 @@ impl Pending<'_> {
                 && (oldstate & state::NEW != 0 || oldstate == 0))
             || v.cfg.settings.flag("mon_osd_auto_mark_in");
 
-        let noin = map.has_flag(flag::NOIN) || flags_of(map, osd) & state::NOIN != 0;
+        let noin = map.has_flag(flag::NOIN) || map.flags_of(osd) & state::NOIN != 0;
         let next = self.next();
         let i = osd.0 as usize;
         if next.max_osd <= osd.0 {
@@ -180,7 +180,7 @@ impl Pending<'_> {
     /// `can_mark_down`: the flags allow it, and enough OSDs are up.
     pub(crate) fn can_mark_down(&self, v: &View, osd: OsdId) -> bool {
         let m = self.peek();
-        if m.has_flag(flag::NODOWN) || flags_of(m, osd) & state::NODOWN != 0 {
+        if m.is_nodown(osd) {
             return false;
         }
 
@@ -192,7 +192,7 @@ impl Pending<'_> {
             return Response::Nothing;
         }
 
-        let blocked = v.osd.map.has_flag(flag::NODOWN) || flags_of(&v.osd.map, osd) & state::NODOWN != 0;
+        let blocked = v.osd.map.is_nodown(osd);
         if v.osd.map.is_up(osd) && v.osd.map.addrs(osd) == Some(&m.target_addrs) && !blocked {
             self.mark_down(v, osd, "it said so");
             if m.down_and_dead {

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{OsdId, Utime};
 
+/// A refusal that lasts is reported again sooner.
+const REFUSAL_COUNTS: Duration = Duration::from_secs(15);
+
 /// One reporter's claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Report {
@@ -27,7 +30,7 @@ impl Failures {
         let e = self.by_target.entry(target).or_default().entry(reporter).or_insert(r);
         e.since = e.since.min(r.since);
         e.at = r.at;
-        e.immediate |= r.immediate;
+        e.immediate = r.immediate;
     }
 
     /// Takes a claim back; true when there was one.
@@ -63,7 +66,7 @@ impl Failures {
     }
 
     /// True when the claims about `target` suffice: enough reporters in different subtrees, and the target
-    /// silent longer than `grace` (or unreachable for sure).
+    /// silent longer than `grace`.
     pub fn is_failed(
         &self,
         target: OsdId,
@@ -73,10 +76,6 @@ impl Failures {
         subtree_of: impl Fn(OsdId) -> String,
     ) -> bool {
         let Some(m) = self.by_target.get(&target) else { return false };
-        if m.values().any(|r| r.immediate) {
-            return true;
-        }
-
         let subtrees: std::collections::BTreeSet<String> = m.keys().map(|o| subtree_of(*o)).collect();
         if subtrees.len() < reporters_min {
             return false;
@@ -87,9 +86,12 @@ impl Failures {
         now.since(latest) >= grace
     }
 
-    /// True when somebody found the target's port closed: its process is gone.
-    pub fn is_immediate(&self, target: OsdId) -> bool {
-        self.by_target.get(&target).is_some_and(|m| m.values().any(|r| r.immediate))
+    /// The reporters that have found the target's port closed a moment ago.
+    pub fn refused(&self, target: OsdId, now: Utime) -> impl Iterator<Item = OsdId> {
+        let reports = self.by_target.get(&target).into_iter().flatten();
+        let is_fresh_refusal =
+            move |report: &Report| report.immediate && now.since(report.at) < REFUSAL_COUNTS;
+        reports.filter(move |(_, report)| is_fresh_refusal(report)).map(|(reporter, _)| *reporter)
     }
 
     /// Number of reporters of a target.
@@ -122,6 +124,6 @@ mod tests {
         f.forget(OsdId(5));
         assert!(!failed(&f, 120));
         f.report(OsdId(1), OsdId(3), Report { immediate: true, ..r });
-        assert!(failed(&f, 101));
+        assert_eq!(f.refused(OsdId(1), Utime::from_secs(101)).collect::<Vec<_>>(), [OsdId(3)]);
     }
 }

@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 use types::OsdId;
-use types::osdmap::{OsdMap, flag, state};
-
-/// No CRUSH tree is deeper.
-const DEPTH_MAX: usize = 64;
+use types::osdmap::{OsdMap, flag};
 
 /// Sets a bit of an OSD's state.
 pub(crate) fn set_state(m: &mut OsdMap, osd: OsdId, bits: u32, on: bool) {
@@ -19,27 +16,6 @@ pub(crate) fn set_weight(m: &mut OsdMap, osd: OsdId, weight: u32) {
     if let Some(w) = usize::try_from(osd.0).ok().and_then(|i| Arc::make_mut(&mut m.osd_weight).get_mut(i)) {
         *w = weight;
     }
-}
-
-/// The flags (`noup`, `nodown`, `noin`, `noout`) that hold for an OSD: its own, those of the CRUSH nodes
-/// above it, those of its class.
-pub(crate) fn flags_of(m: &OsdMap, osd: OsdId) -> u32 {
-    let mut flags = m.state_of(osd) & (state::NOUP | state::NODOWN | state::NOIN | state::NOOUT);
-    if !m.crush_node_flags.is_empty() {
-        // Checked maps have no loops; the bound is for a map under edit.
-        let above = std::iter::successors(Some(osd.0), |id| m.crush.parent(*id));
-        for id in above.take(DEPTH_MAX) {
-            flags |= m.crush_node_flags.get(&id).copied().unwrap_or(0);
-        }
-    }
-
-    if !m.device_class_flags.is_empty()
-        && let Some(class) = m.crush.class_map.get(&osd.0)
-    {
-        flags |= m.device_class_flags.get(class).copied().unwrap_or(0);
-    }
-
-    flags
 }
 
 /// Names of the map's flags in stock's order of printing, which is not that of the bits.

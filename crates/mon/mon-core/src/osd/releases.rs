@@ -5,7 +5,6 @@
 
 use super::mixed::OURS;
 use super::state::Pending;
-use crate::event::Role;
 use crate::state::{PendingState, View};
 use crate::volatile::VolatileState;
 use bytes::Bytes;
@@ -148,7 +147,7 @@ pub(super) fn require_osd_release(
 
 /// `osd set-require-min-compat-client`.
 pub(super) fn require_min_compat_client(
-    _: &View,
+    v: &View,
     volatile: &VolatileState,
     d: &mut PendingState<'_>,
     a: &CommandRequest,
@@ -170,15 +169,13 @@ pub(super) fn require_min_compat_client(
 
     // From reef on it permits maps that shut older clients out.
     if wanted >= release::REEF && !a.flag("yes_i_really_mean_it") {
-        let mut peers =
-            volatile.sessions.values().map(|s| &s.peer).filter(|p| p.authenticated && p.role == Role::Mon);
-        if let Some(peer) = peers.find(|peer| client_release(peer.features) < wanted.min(release::SQUID)) {
+        let client = volatile.old_clients.oldest(&v.quorum.quorum);
+        if client.release < wanted.min(release::SQUID) {
             let text = format!(
-                "cannot set require_min_compat_client to {name}: the connected {} at {} looks like {}; add \
+                "cannot set require_min_compat_client to {name}: the connected {} looks like {}; add \
                  --yes-i-really-mean-it to do it anyway",
-                peer.entity,
-                peer.addrs,
-                release::name(client_release(peer.features))
+                client.who,
+                release::name(client.release)
             );
             return fail(Errno::EPERM, text);
         }

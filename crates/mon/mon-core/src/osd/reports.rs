@@ -3,18 +3,23 @@
 use super::beacons::Beacon;
 use super::failure::Report;
 use super::flags::set_state;
+use super::silence::has_short_leases;
 use super::state::Pending;
+use crate::event::SessionId;
 use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
+use crate::volatile::reporting_session;
 use messages::osd_mon::failure_flags;
 use messages::{MOsdAlive, MOsdBeacon, MOsdFailure, MOsdFull, MOsdPgCreated, MOsdPgTemp};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use types::logentry::LogPrio;
 use types::osdmap::state;
 use types::{Epoch, OsdId, PgId, Utime};
+
+type Sessions = BTreeMap<SessionId, Session>;
 
 /// True when the session is the OSD that the map has as up, at the same addresses.
 pub(super) fn is_current(v: &View, s: &Session, osd: OsdId) -> bool {
@@ -37,7 +42,14 @@ impl Pending<'_> {
         Response::MapsLater(m.paxos.version as u32 + 1)
     }
 
-    pub(crate) fn failure(&mut self, v: &View, s: &Session, reporter: OsdId, m: MOsdFailure) -> Response {
+    pub(crate) fn failure(
+        &mut self,
+        v: &View,
+        sessions: &Sessions,
+        s: &Session,
+        reporter: OsdId,
+        m: MOsdFailure,
+    ) -> Response {
         let target = m.target_osd;
         if m.fsid != v.fsid() || !is_current(v, s, reporter) {
             return Response::Nothing;
@@ -63,12 +75,12 @@ impl Pending<'_> {
         let since = Utime::from_nanos(v.now.as_nanos().saturating_sub(waited.as_nanos() as u64));
         let immediate = m.flags & failure_flags::IMMEDIATE != 0;
         self.failures.report(target, reporter, Report { since, at: v.now, immediate });
-        self.check_failures(v);
+        self.check_failures(v, sessions);
         Response::Nothing
     }
 
     /// Marks down whoever the claims suffice against.
-    pub(crate) fn check_failures(&mut self, v: &View) {
+    pub(crate) fn check_failures(&mut self, v: &View, sessions: &Sessions) {
         let grace = v.cfg.settings.secs("osd_heartbeat_grace").max(Duration::from_secs(1));
         self.failures.expire(v.now, grace + v.cfg.settings.secs("osd_heartbeat_stale"));
 
@@ -84,21 +96,29 @@ impl Pending<'_> {
                 v.osd.map.osds().filter(|o| v.osd.map.is_up(*o) && *o != target).map(subtree).collect();
             let alone = hosts.len() < min;
             let of = |o: OsdId| if alone { format!("osd.{o}") } else { subtree(o) };
-            if !self.failures.is_failed(target, v.now, grace, min, of) || !self.can_mark_down(v, target) {
+            let refused_by = self.witness_of_death(v, sessions, target);
+            let is_failed = refused_by.is_some() || self.failures.is_failed(target, v.now, grace, min, of);
+            if !is_failed || !self.can_mark_down(v, target) {
                 continue;
             }
 
-            let dead = self.failures.is_immediate(target);
             let n = self.failures.reporters(target);
-            let text = format!(
-                "osd.{target} failed ({n} reporters from different {level} after {} >= grace {})",
-                fmt_secs(grace),
-                fmt_secs(grace)
-            );
+            let secs = fmt_secs(grace);
+            let text = match refused_by {
+                Some(reporter) => {
+                    format!("osd.{target} failed (connection refused reported by osd.{reporter})")
+                }
+                None => format!(
+                    "osd.{target} failed ({n} reporters from different {level} after {secs} >= grace {secs})"
+                ),
+            };
 
             v.clog(LogPrio::INFO, text);
             self.mark_down(v, target, "reported failed");
-            if dead {
+
+            // A firewall may also have ended the session. Short leases cost less than that doubt.
+            let is_neighbour = |reporter: OsdId| v.osd.map.host_of(reporter) == v.osd.map.host_of(target);
+            if refused_by.is_some_and(|reporter| is_neighbour(reporter) || !has_short_leases(v)) {
                 self.mark_dead(target);
             }
 
@@ -106,6 +126,16 @@ impl Pending<'_> {
             // make a map.
             self.failures.forget(target);
         }
+    }
+
+    /// A reporter that found the target's port closed, and is believed. A firewall refuses connections, too,
+    /// so the word of another host counts only once the target's own session has ended.
+    fn witness_of_death(&self, v: &View, sessions: &Sessions, target: OsdId) -> Option<OsdId> {
+        let map = &v.osd.map;
+        let is_believed = |reporter: &OsdId| {
+            map.host_of(*reporter) == map.host_of(target) || reporting_session(sessions, target).is_none()
+        };
+        self.failures.refused(target, v.now).find(is_believed)
     }
 
     pub(crate) fn full(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdFull) -> Response {

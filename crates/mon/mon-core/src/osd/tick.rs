@@ -2,7 +2,7 @@
 
 use super::beacons::Beacon;
 use super::failure::Failures;
-use super::flags::{flags_of, set_state, set_weight};
+use super::flags::{set_state, set_weight};
 use super::state::Pending;
 use crate::state::View;
 use mgr_core::pgmap::PgMap;
@@ -87,7 +87,7 @@ impl Pending<'_> {
                 m.exists(**o)
                     && m.is_down(**o)
                     && m.is_in(**o)
-                    && flags_of(m, **o) & state::NOOUT == 0
+                    && m.flags_of(**o) & state::NOOUT == 0
                     && v.now.since(**since) >= interval
             })
             .map(|(o, _)| *o)

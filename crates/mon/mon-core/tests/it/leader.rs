@@ -234,3 +234,40 @@ fn who_asks_in_vain_to_join_does_not_fill_the_log() {
     w.advance(61);
     assert_eq!(request_join(&mut w, "d"), 3);
 }
+
+#[test]
+fn the_guard_for_old_clients_sees_those_of_other_members() {
+    let mut follower = World::new(1);
+    let quorum = peon(&follower);
+    follower.event(MonEvent::Quorum(quorum.clone()));
+    let peer = mon_core::Peer {
+        role: Role::Mon,
+        entity: "client.old".into(),
+        global_id: 7,
+        name: types::EntityName::client(7),
+        addrs: Default::default(),
+        features: types::features::PACIFIC,
+        caps: String::new(),
+        allow_all: true,
+        authenticated: true,
+    };
+
+    let mut leader = World::new(1);
+    let (code, text, _) =
+        leader.command(Role::Mon, r#"{"prefix":"mon add","name":"b","addr":"192.0.2.2:3300"}"#);
+    assert_eq!(code, 0, "{text}");
+    let leads = QuorumInfo { state: MonState::Leader, leads: true, leader: Some("a".into()), ..quorum };
+    leader.event(MonEvent::Quorum(leads));
+
+    for (event, wanted) in [(MonEvent::Opened(99, peer), -1), (MonEvent::Closed(99), 0)] {
+        for effect in follower.core.handle(follower.now(), event) {
+            let MonEffect::TellLeader(report) = effect else { continue };
+            let report: MemberReport = denc::from_bytes(&denc::to_bytes(&report, Features::ALL)).unwrap();
+            leader.event(MonEvent::MemberReport(MemberReport { name: "b".into(), ..report }));
+        }
+
+        let require = r#"{"prefix":"osd set-require-min-compat-client","version":"reef"}"#;
+        let (code, text, _) = leader.command(Role::Mon, require);
+        assert_eq!((code, text.contains("client.old")), (wanted, wanted != 0), "{text}");
+    }
+}

@@ -45,6 +45,7 @@ mod releases;
 mod removal_advice;
 mod remove_snaps;
 mod services;
+mod silences;
 mod store_alerts;
 mod temps;
 mod tiers;

@@ -52,6 +52,14 @@ pub fn for_check(code: &str) -> &'static str {
             "Read the kernel's log on the OSD's host, and check the disk, its controller and its paths. The OSD \
              comes back when the disk answers. If it never does: `loligo deploy osd replace ID HOST:DISK`."
         }
+        "OSD_NETWORK_FAULT" => {
+            "Check the cables, switch ports and firewalls between the hosts that are named. If only large pings \
+             are lost, give all ports the same MTU. The OSDs come back when they reach their peers."
+        }
+        "OSD_HOST_FLAPPING" => {
+            "Read the host's kernel log for links that go down, and for lack of memory. To end the hold, restart \
+             its OSDs there: `systemctl restart ceph-osd.target`."
+        }
         "OSD_SLOW_DISK" | "SLOW_OPS" => {
             "Compare the OSDs' latencies, and read the kernel's log on the slow one's host. To move its \
              data away: `ceph osd out ID`."

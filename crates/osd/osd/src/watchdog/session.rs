@@ -87,8 +87,8 @@ impl Dispatcher for Callbacks {
         None
     }
 
-    fn client_auth(&self, peer: EntityType, _addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
-        self.session()?.link.client_auth(peer)
+    fn client_auth(&self, peer: EntityType, addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
+        self.session()?.link.client_auth(peer, addrs)
     }
 
     fn on_connect(&self, conn: &Connection) {

@@ -256,7 +256,7 @@ impl World {
         (!others.is_empty()).then(|| *cruelty.rng.pick(others))
     }
 
-    pub(super) fn end_absence(&mut self, osd: usize) {
+    pub(crate) fn end_absence(&mut self, osd: usize) {
         self.trace.line(self.now, || format!("osd.{osd} returns"));
         self.cruelty.absent.retain(|other| *other != osd);
         self.osds[osd].presence = Presence::Present;

@@ -51,6 +51,15 @@ fn faults_that_last_lose_nothing() {
 }
 
 #[test]
+fn a_failed_host_costs_three_seconds() {
+    for seed in testkit::seeds([1]) {
+        let outcome = guard(seed, Options { outages: true, ..Options::default() });
+        assert_eq!(outcome.violation, None, "cargo xtask sim --outages --seed {seed}");
+        assert!(!outcome.stats.longest_waits.is_empty());
+    }
+}
+
+#[test]
 fn erasure_coded_pools_serve_through_faults() {
     // In the first, an OSD leads at another position while requests wait for it.
     for seed in testkit::seeds([1608]) {

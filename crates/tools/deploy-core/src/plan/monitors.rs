@@ -17,6 +17,14 @@ pub struct Networks {
     pub cluster: Option<IpNet>,
 }
 
+/// With these, Ceph's clients leave a dead monitor as soon as ours do.
+const QUICK_STOCK_CLIENTS: [(&str, &str); 4] = [
+    ("mon_client_ping_interval", "1"),
+    ("mon_client_ping_timeout", "2"),
+    ("objecter_tick_interval", "0.5"),
+    ("objecter_timeout", "0.5"),
+];
+
 impl Networks {
     pub(super) fn write(self, conf: &mut Conf) {
         for (key, net) in [("public_network", self.public), ("cluster_network", self.cluster)] {
@@ -106,6 +114,9 @@ impl Planner<'_> {
         conf.set_monitors(&self.mons);
         for side in ["cluster", "service", "client"] {
             conf.set(&format!("auth_{side}_required"), "cephx");
+        }
+        for (option, seconds) in QUICK_STOCK_CLIENTS {
+            conf.set(option, seconds);
         }
 
         if self.mons.iter().any(|(_, ip)| ip.is_ipv6()) {
