@@ -58,10 +58,16 @@ def shared_cluster() -> Iterator[Cluster]:
 
 
 @pytest.fixture
-def cluster(shared_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+def cluster(shared_cluster: Cluster, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """A monitor and three OSDs. CEPH_CONF leads to them."""
     monkeypatch.setenv("CEPH_CONF", str(shared_cluster.conf))
-    return shared_cluster
+    earlier_failures = request.session.testsfailed
+    yield shared_cluster
+
+    # The daemons that a failed test has left dead would fail the later tests, too.
+    has_failed = request.session.testsfailed > earlier_failures
+    if has_failed and (shared_cluster.killed or shared_cluster.crashed()):
+        shared_cluster.up()
 
 
 @pytest.fixture
