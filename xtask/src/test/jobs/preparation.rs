@@ -1,6 +1,7 @@
 //! The jobs that build, install and fetch for the others, most of which have no network.
 
 use super::job::{Job, Tier, shipped_profile};
+use crate::build::Profile;
 use crate::clients::ROOTS;
 use crate::{releases, util};
 
@@ -20,12 +21,15 @@ pub fn jobs(tier: Tier) -> anyhow::Result<Vec<Job>> {
         .env("LOLIGO_PROFILE", shipped_profile().name())
         .after(&["packages"]);
 
+    // The benchmark compares two builds of the same profile.
+    let dist = if shipped_profile() == Profile::Dev { "" } else { " --dist" };
+
     let mut jobs = vec![
         Job::new("packages", "", &format!("xtask build --packages{long}"), 90, 0.6),
         Job::compiling("build", "xtask build", 600).env("LOLIGO_PROFILE", "dev"),
         build_dist,
         Job::compiling("build-sims", "xtask build --sims", 1400),
-        Job::compiling("build-baseline", "xtask build --released last --dist", 1900),
+        Job::compiling("build-baseline", &format!("xtask build --released last{dist}"), 1900),
         Job::compiling("cargo-install", "cargo install --locked --force --root target/install --git", 1800)
             .args(&[&repository, "loligo"]),
         install("guest-packages", "xtask build --guest-packages", 20),
