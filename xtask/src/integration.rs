@@ -48,6 +48,16 @@ pub fn build_lab() -> anyhow::Result<()> {
 }
 
 pub fn task(args: Vec<String>) -> anyhow::Result<()> {
+    ensure!(
+        !args.iter().any(|arg| arg == "--help" || arg == "-h"),
+        "usage: cargo xtask pytest [PATH[::TEST]]... [-k NAME] [other arguments of pytest]"
+    );
+    // pytest would say so only after the build and the downloads.
+    ensure!(
+        rustix::process::geteuid().is_root(),
+        "these tests mount file systems and make networks, so they need root. `cargo test --workspace` needs none"
+    );
+
     packages::ensure(&packages::SHORT_TIER.concat())?;
     let profile = Profile::Dev.unless_chosen()?;
     Profile::Dev.build(&WITH_EXAMPLES)?;

@@ -188,6 +188,14 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
         return Ok(());
     }
 
+    let for_shell = |spec: &&str| if spec.contains('=') { format!("'{spec}'") } else { spec.to_string() };
+    anyhow::ensure!(
+        rustix::process::geteuid().is_root(),
+        "packages are missing, and only root can install them:\n    \
+         sudo apt-get update && sudo apt-get install --no-install-recommends --allow-downgrades {}",
+        missing.iter().map(for_shell).collect::<Vec<_>>().join(" ")
+    );
+
     eprintln!("installing {}", missing.join(" "));
     let quiet = |args: &[&str]| -> anyhow::Result<bool> {
         let status = Command::new("apt-get")
@@ -204,7 +212,7 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
 
     let mut args = vec!["install", "-y", "-qq", "--no-install-recommends", "--allow-downgrades"];
     args.extend(&missing);
-    anyhow::ensure!(quiet(&args)?, "apt-get could not install {} (root is needed)", missing.join(" "));
+    anyhow::ensure!(quiet(&args)?, "apt-get could not install {}", missing.join(" "));
     Ok(())
 }
 
