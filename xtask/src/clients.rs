@@ -14,6 +14,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+const USAGE: &str = "usage: cargo xtask clients [SCRIPT]... [--stock] [--ci] [--release N]
+`cargo xtask test --long --list` names the scripts";
+
 const LIMIT_SECONDS: u64 = 240;
 
 /// Released scripts whose tests in `tests/integration` have another name.
@@ -324,6 +327,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let short = util::take_flag(&mut args, "--ci");
 
     let only = util::take_value(&mut args, "--release")?.map(|name| releases::select(&name)).transpose()?;
+    ensure!(args.iter().all(|arg| !arg.starts_with('-')), USAGE);
+
     for name in &mut args {
         if let Some((_, test)) = MOVED.iter().find(|(script, _)| script == name) {
             *name = test.to_string();

@@ -45,8 +45,15 @@ pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs `tests/deploy/run.py`, which has the usage.
+/// Runs `tests/deploy/run.py`, which has the stories.
 pub fn test(mut args: Vec<String>) -> anyhow::Result<()> {
+    let is_known = |arg: &String| !arg.starts_with('-') || arg == "--short" || arg == "--loligo";
+    anyhow::ensure!(
+        args.iter().all(is_known),
+        "usage: cargo xtask deploy [STORY]... [--short] [--loligo BINARY]\n\
+         `cargo xtask test --long --list --job deploy` names the stories"
+    );
+
     util::run_limited(&mut lab(&mut args)?, LIMIT)
 }
 

@@ -51,7 +51,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let seed = util::take_number(&mut args, "--seed")?;
     let jobs: usize = util::take_number(&mut args, "--jobs")?.unwrap_or(2);
     let replay = util::take_value(&mut args, "--replay")?;
-    ensure!(args.len() <= 2, USAGE);
+    ensure!(args.len() <= 2 && args.iter().all(|arg| !arg.starts_with('-')), USAGE);
     Profile::Dev.build(&["fuzz"])?;
 
     let binary = Profile::Dev.dir().join("fuzz");

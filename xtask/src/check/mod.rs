@@ -56,6 +56,7 @@ pub fn check(args: Vec<String>) -> anyhow::Result<()> {
     }
 }
 
-pub fn fix(_args: Vec<String>) -> anyhow::Result<()> {
+pub fn fix(args: Vec<String>) -> anyhow::Result<()> {
+    anyhow::ensure!(args.is_empty(), "usage: cargo xtask fix");
     run("cargo", &["fmt", "--all"])
 }

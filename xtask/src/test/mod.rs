@@ -73,10 +73,16 @@ fn leave_out(wanted: &mut Vec<&Job>, why: &str, mut keeps: impl FnMut(&Job) -> b
 fn named<'a>(all: &'a [Job], flags: &Flags, subjects: &[String]) -> anyhow::Result<Vec<&'a Job>> {
     let is_about = |job: &Job, folder: &String| job.subject == workspace::bare(folder);
     for name in flags.names.iter().chain(&flags.except) {
-        ensure!(all.iter().any(|job| job.is_called(name)), "no job {name:?} in this tier: see --list");
+        ensure!(
+            all.iter().any(|job| job.is_called(name)),
+            "no job {name:?} in this tier: see --list, also with --long"
+        );
     }
     for folder in subjects {
-        ensure!(all.iter().any(|job| is_about(job, folder)), "no job of {folder:?} in this tier: see --list");
+        ensure!(
+            all.iter().any(|job| is_about(job, folder)),
+            "no job has the subject {folder:?}: see the second column of --list"
+        );
     }
 
     let is_named = |job: &&Job| {
@@ -144,6 +150,11 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     let mut parts = args.splitn(2, |arg| arg == "--");
     let mut args = parts.next().unwrap_or_default().to_vec();
     let filters = parts.next().unwrap_or_default();
+
+    if args.iter().any(|arg| arg == "--help" || arg == "-h") {
+        println!("{USAGE}");
+        return Ok(());
+    }
 
     // Without a terminal the output is what this flag selects.
     util::take_flag(&mut args, "--ci");
