@@ -105,6 +105,8 @@ levels! {
         V3 = 3,
         /// Release 0.5.
         V4 = 4,
+        /// Release 0.6.
+        V5 = 5,
     }
 }
 
