@@ -15,12 +15,15 @@ use crate::disk_copy::Copies;
 use crate::migration::{Migration, Side};
 use crate::next::{Known, Next, Plugged, is_done, next, power_state};
 use crate::secrets::Secrets;
+use crate::supervision::{Omen, RestartTimes, RunRecord, Supervision};
 use crate::transfer::{Action, Lane, View};
 use host_state::migration::{self as wire, PeerRequest, PeerResponse};
 use host_state::source::DiskSource;
 use host_state::{DesiredHostState, ObservedServer, Power, Server};
 
-use libvirt_core::{Event, Fault, Lifecycle, Observed, Outcome, Report, State, Ticket, VirtCommand};
+use libvirt_core::{
+    Event, Fault, Lifecycle, Observed, Outcome, Report, ShutoffReason, State, Ticket, VirtCommand,
+};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use uuid::Uuid;
@@ -59,6 +62,7 @@ struct ServerState {
     last_report: Option<ObservedServer>,
     migration: Option<Migration>,
     copies: Copies,
+    supervision: Supervision,
 }
 
 /// The purpose of a command.
@@ -99,6 +103,13 @@ pub struct Agent {
     /// The time of the next listing of the domains.
     resync_at: Duration,
     is_listing: bool,
+    /// As [`DesiredHostState::reports_crashes`].
+    reports_crashes: bool,
+    restart_times: RestartTimes,
+    /// The records of the last agent, until the first desired state names their servers.
+    inherited: BTreeMap<String, RunRecord>,
+    /// Counts on from a random number, so that no crash of a server has the id of an earlier one.
+    crash_id: u64,
 }
 
 impl Agent {
@@ -115,7 +126,35 @@ impl Agent {
             peer_responses: VecDeque::new(),
             resync_at: Duration::ZERO,
             is_listing: false,
+            reports_crashes: false,
+            restart_times: RestartTimes::default(),
+            inherited: BTreeMap::new(),
+            crash_id: 0,
         }
+    }
+
+    /// Goes on from the [`Agent::run_records`] of the last agent since the host's boot. `seed` is random.
+    pub fn with_records(self, inherited: BTreeMap<String, RunRecord>, seed: u64) -> Agent {
+        Agent { inherited, crash_id: seed, ..self }
+    }
+
+    pub fn with_restart_times(self, restart_times: RestartTimes) -> Agent {
+        Agent { restart_times, ..self }
+    }
+
+    /// What the next agent must know, by the servers' ids. The caller saves it before it passes commands on.
+    pub fn run_records(&self) -> BTreeMap<String, RunRecord> {
+        let mut records = self.inherited.clone();
+        for server in self.servers.values() {
+            records.insert(server.desired.id.clone(), server.supervision.record());
+        }
+
+        records
+    }
+
+    /// True if the next start of this guest follows a crash.
+    pub fn is_restarting(&self, uuid: Uuid) -> bool {
+        self.servers.get(&uuid).is_some_and(|server| server.supervision.is_restarting())
     }
 
     /// The storage's connection settings have changed. Domains learn them when they start next.
@@ -125,6 +164,9 @@ impl Agent {
 
     /// The cloud says all that there should be.
     pub fn set_desired(&mut self, now: Duration, desired: DesiredHostState) {
+        self.reports_crashes = desired.reports_crashes;
+        let mut inherited = std::mem::take(&mut self.inherited);
+
         let mut named = BTreeSet::new();
         for s in desired.servers {
             let uuid = id(&s.id);
@@ -147,6 +189,7 @@ impl Agent {
                 None => {
                     self.resync_at = now;
                     let known = Known { started: s.started, ..Known::default() };
+                    let record = inherited.remove(&s.id).unwrap_or_default();
                     let server = ServerState {
                         desired: s,
                         known,
@@ -160,6 +203,7 @@ impl Agent {
                         last_report: None,
                         migration: None,
                         copies: Copies::default(),
+                        supervision: Supervision::new(now, record),
                     };
                     self.servers.insert(uuid, server);
                 }
@@ -180,7 +224,12 @@ impl Agent {
                 self.secrets.reconnected();
             }
             Report::Lost(_) => {}
-            Report::Event(Event::Lifecycle(domain, what)) => self.handle_lifecycle(domain.uuid, what),
+            Report::Event(Event::Lifecycle(domain, what)) => self.handle_lifecycle(now, domain.uuid, what),
+            Report::Event(Event::WatchdogPoweroff(domain)) => {
+                if let Some(server) = self.servers.get_mut(&domain.uuid) {
+                    server.supervision.note(Omen::WatchdogPoweroff);
+                }
+            }
             Report::Event(Event::BlockJob(domain, ..)) => {
                 self.servers.get_mut(&domain.uuid).into_iter().for_each(|server| server.copies.wake());
             }
@@ -192,7 +241,8 @@ impl Agent {
     }
 
     fn handle_domains(&mut self, now: Duration, list_ticket: Ticket, domains: &[Observed]) {
-        let states: BTreeMap<Uuid, State> = domains.iter().map(|d| (d.uuid, d.state)).collect();
+        let domains: BTreeMap<Uuid, &Observed> = domains.iter().map(|d| (d.uuid, d)).collect();
+        let crash_id = self.new_crash_id();
         for (uuid, server) in self.servers.iter_mut().filter(|(_, p)| !p.busy) {
             if list_ticket <= server.known_at {
                 if server.is_unsure {
@@ -201,7 +251,17 @@ impl Agent {
                 continue;
             }
 
-            server.known.set(states.get(uuid).copied());
+            let domain = domains.get(uuid);
+            let reason = match domain.map_or(Some(ShutoffReason::Other), |d| d.shutoff_reason()) {
+                // Unwitnessed, that may have been a step of our own whose answer was lost.
+                Some(ShutoffReason::Destroyed) => Some(ShutoffReason::Other),
+                reason => reason,
+            };
+            if let Some(reason) = reason {
+                server.supervision.stopped(now, &server.desired, reason, &self.restart_times, crash_id);
+            }
+
+            server.known.set(domain.map(|d| d.state));
             server.is_unsure = false;
             if is_done(&server.desired, &server.known) {
                 server.backoff = None;
@@ -209,22 +269,25 @@ impl Agent {
         }
     }
 
-    fn handle_lifecycle(&mut self, uuid: Uuid, what: Lifecycle) {
+    fn new_crash_id(&mut self) -> u64 {
+        self.crash_id = self.crash_id.wrapping_add(1);
+        self.crash_id
+    }
+
+    fn handle_lifecycle(&mut self, now: Duration, uuid: Uuid, what: Lifecycle) {
+        let crash_id = self.new_crash_id();
         let Some(server) = self.servers.get_mut(&uuid) else { return };
         server.known_at = self.last;
         let known = &mut server.known;
         match what {
-            Lifecycle::Stopped | Lifecycle::Crashed if !server.busy => {
-                // (Nobody asked for it: the guest shut down.)
-                if known.state.is_some_and(State::is_active)
-                    && is_done(&server.desired, known)
-                    && !server.was_stopped
-                    && server.migration.as_ref().is_none_or(Migration::has_guest)
-                {
-                    known.ended_at = Some(server.desired.revision);
-                }
+            Lifecycle::Panicked => server.supervision.note(Omen::Panic),
+            Lifecycle::Terminated => server.supervision.note(Omen::Signal),
+            Lifecycle::Stopped(reason) if !server.busy => {
+                server.supervision.stopped(now, &server.desired, reason, &self.restart_times, crash_id);
                 known.set(Some(State::Off));
             }
+            // The command in flight may still succeed, and the guest would then count as running.
+            Lifecycle::Stopped(ShutoffReason::Crashed) => server.is_unsure = true,
             Lifecycle::Suspended if !server.busy => known.set(Some(State::Paused)),
             Lifecycle::Resumed if !server.busy => known.set(Some(State::Running)),
             Lifecycle::Undefined if !server.busy && !known.state.is_some_and(State::is_active) => {
@@ -250,7 +313,10 @@ impl Agent {
                 match result {
                     Ok(_) => {
                         server.backoff = None;
-                        server.record_done(what, revision);
+                        server.record_done(now, what, revision);
+                        if server.is_unsure {
+                            self.resync_at = now;
+                        }
                     }
                     Err(fault) => {
                         // (It may have worked all the same: the next listing shows it.)
@@ -364,6 +430,7 @@ impl Agent {
         let lacks_secrets = self.secrets.are_pending();
         for (uuid, server) in &mut self.servers {
             server.copies.follow(&server.desired, &server.known);
+            server.supervise();
             let waits = server.backoff.as_ref().is_some_and(|t| now < t.again);
             if server.busy
                 || server.is_unsure
@@ -382,6 +449,8 @@ impl Agent {
                 Next::Power(VirtCommand::Start(_) | VirtCommand::Restore(_))
                 | Next::Device(_, _, VirtCommand::Attach(..))
                     if lacks_secrets => {}
+                Next::Power(VirtCommand::Start(_) | VirtCommand::Restore(_))
+                    if !server.supervision.allows_start(now, server.desired.revision) => {}
                 // (A command for a device would change the new definition, or miss the saved guest.)
                 Next::Power(
                     VirtCommand::Define(_)
@@ -393,7 +462,13 @@ impl Agent {
                     server.busy = true;
                     let what = PowerAction::of(&command);
                     match what {
-                        PowerAction::Stop => server.was_stopped = true,
+                        PowerAction::Stop => {
+                            server.was_stopped = true;
+                            server.supervision.expect_end();
+                        }
+                        PowerAction::Remove => {
+                            server.supervision = Supervision::new(now, RunRecord::default())
+                        }
                         // (Any guest that runs from now on is a new one.)
                         PowerAction::Start | PowerAction::Restore => {
                             (server.known.started, server.was_stopped) = (server.desired.start, false)
@@ -444,8 +519,9 @@ impl Agent {
         let mut reports = Vec::new();
         for server in self.servers.values_mut() {
             let migration = server.migration.as_ref().and_then(Migration::report);
+            let crash = server.supervision.record().last_crash.filter(|_| self.reports_crashes);
             let observed = match &server.last_report {
-                _ if !server.is_unsure => ObservedServer { migration, ..server.observed() },
+                _ if !server.is_unsure => ObservedServer { migration, crash, ..server.observed() },
                 // The other host must not wait for a libvirt that is away.
                 Some(last_report) if last_report.migration != migration => {
                     ObservedServer { migration, ..last_report.clone() }
@@ -467,10 +543,12 @@ impl Agent {
         let tries = self.servers.values().flat_map(|p| p.backoff.iter().chain(p.device_backoffs.values()));
         let migrations = self.servers.values().filter_map(|p| p.migration.as_ref()).map(Migration::due);
         let copies = self.servers.values().flat_map(|p| p.copies.due());
+        let restarts = self.servers.values().filter_map(|p| p.supervision.due());
         let times = tries
             .map(|t| t.again)
             .chain(migrations)
             .chain(copies)
+            .chain(restarts)
             .chain(self.secrets.retries())
             .chain([self.resync_at]);
         times.filter(|at| *at > now).min().unwrap_or(now + RESYNC_INTERVAL)
@@ -556,8 +634,23 @@ impl ServerState {
         }
     }
 
+    /// Tells the supervision how the guest is, so that it can judge an end that comes next.
+    fn supervise(&mut self) {
+        let has_guest = self.migration.as_ref().is_none_or(Migration::has_guest);
+        if self.was_stopped || !has_guest {
+            return self.supervision.expect_end();
+        }
+
+        // A guest that is just shutting down is judged by how it was before.
+        let has_qemu = self.known.state.is_some_and(|state| state.is_active() && state != State::Stopping);
+        if has_qemu && !self.is_unsure && !self.busy {
+            let fulfils = is_done(&self.desired, &self.known).then_some(self.desired.revision);
+            self.supervision.seen_running(fulfils);
+        }
+    }
+
     /// A command was carried out that was given for this revision.
-    fn record_done(&mut self, what: PowerAction, revision: u64) {
+    fn record_done(&mut self, now: Duration, what: PowerAction, revision: u64) {
         let known = &mut self.known;
         match what {
             PowerAction::Define => {
@@ -568,7 +661,7 @@ impl ServerState {
             }
             PowerAction::Start => {
                 known.set(Some(State::Running));
-                known.ended_at = None;
+                self.supervision.started(now, revision);
                 // (It started with all that its definition has.)
                 if known.defined == self.desired.revision {
                     let state = |leaves| if leaves { Plugged::Out } else { Plugged::In };
@@ -577,7 +670,10 @@ impl ServerState {
                 }
             }
             // It has the devices that it was saved with, which nobody knows any more.
-            PowerAction::Restore => (known.state, known.ended_at) = (Some(State::Paused), None),
+            PowerAction::Restore => {
+                known.state = Some(State::Paused);
+                self.supervision.started(now, revision);
+            }
             PowerAction::Stop => known.set(Some(State::Off)),
             PowerAction::Remove => known.set(None),
             PowerAction::Pause => known.state = Some(State::Paused),
@@ -604,12 +700,13 @@ impl ServerState {
             done: is_done(w, k) && !self.busy && (is_off || w.power != Power::Gone),
             power,
             started: k.started,
-            ended: k.ended_at == Some(w.revision) && power == Power::Off,
+            ended: self.supervision.has_ended(w.revision) && power == Power::Off,
             devices: devices(w).filter(has).map(|(id, _)| id.clone()).collect(),
             last_error: self.backoff.as_ref().or(self.device_backoffs.values().next()).map(|t| t.why.clone()),
             tries: self.backoff.as_ref().map_or(0, |t| t.tries),
             migration: None,
             copies: self.copies.reports(),
+            crash: None,
         }
     }
 }

@@ -10,6 +10,7 @@
 //!   each of its commands can be given again.
 //! - `describe` turns a server into libvirt's description of it. `secrets` gives libvirt its disks' keys.
 //! - `disk_copy` moves a disk to another image while its guest runs.
+//! - `supervision` tells a crash from a shutdown, and paces the restarts of a guest that crashes.
 //! - `outgoing` and `incoming` are the two sides of a live migration. They talk through the shells.
 //! - [`Isolation`] says when a host that is cut off closes itself.
 
@@ -22,9 +23,11 @@ mod migration;
 mod next;
 mod outgoing;
 mod secrets;
+mod supervision;
 mod transfer;
 
 pub use agent::Agent;
 pub use describe::{CONSOLE, Storage, domain};
 pub use isolation::{Closing, Contact, Isolation};
 pub use next::{Known, Next, Plugged, next};
+pub use supervision::{RestartTimes, RunRecord};

@@ -19,8 +19,6 @@ pub struct Known {
     pub defined: u64,
     /// Devices by their ids. One that is not named may be plugged in or not.
     pub devices: BTreeMap<String, Plugged>,
-    /// The guest ended by itself, while this revision was current.
-    pub ended_at: Option<u64>,
 }
 
 /// The state of a device in a guest that runs.
@@ -65,11 +63,6 @@ fn power(storage: &Storage, server: &Server, known: &Known) -> Option<VirtComman
         Power::Off => Some(stop()),
 
         Power::Running | Power::Paused if !is_active => {
-            // A guest that has shut itself down stays off until the desired state changes.
-            if known.ended_at == Some(server.revision) {
-                return None;
-            }
-
             // The domain is defined anew before a start, since monitors, ports and disks may have changed.
             if !is_defined || known.defined != server.revision {
                 return Some(define());

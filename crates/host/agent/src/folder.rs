@@ -33,6 +33,11 @@ impl Folder {
         self.0.join("peers")
     }
 
+    /// Which guests ran when the agent last saw them.
+    pub fn run_records(&self) -> PathBuf {
+        self.0.join("guests.json")
+    }
+
     fn server(&self, id: Uuid) -> PathBuf {
         self.servers().join(id.to_string())
     }
@@ -42,7 +47,7 @@ impl Folder {
         self.server(id).join(agent_core::CONSOLE)
     }
 
-    /// The end of that text on the host from which the running guest has come.
+    /// The end of that text on the host from which the running guest has come, or before its crash.
     pub fn earlier_console(&self, id: Uuid) -> PathBuf {
         self.server(id).join("earlier-console.log")
     }

@@ -42,6 +42,10 @@ async fn all(libvirt: &mut Libvirt, commands: impl IntoIterator<Item = VirtComma
 pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
     let folder = Folder(dir.to_owned());
     let servers = folder.all();
+
+    // Else the next agent would leave off the guests that shut down now, should this call be interrupted.
+    remove_if_exists(&folder.run_records()).context("cannot remove the guests' records")?;
+
     let mut libvirt = Libvirt::start(connect.parse()?, timeouts());
     let stops = servers.iter().map(|id| VirtCommand::Stop(*id, Stop::Guest(SHUTDOWN)));
     all(&mut libvirt, stops).await.context("cannot stop the servers")?;
@@ -50,8 +54,12 @@ pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
         servers.iter().map(|id| VirtCommand::Remove(*id)).chain([VirtCommand::Forget(key::uuid(tag))]);
     all(&mut libvirt, removals).await.context("cannot remove the servers' domains")?;
     Kernel::new(tag)?.remove_all().context("cannot remove the cloud's networks")?;
-    match std::fs::remove_file(folder.filters()) {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(e).context("cannot remove the saved filters"),
-        _ => Ok(()),
+    remove_if_exists(&folder.filters()).context("cannot remove the saved filters")
+}
+
+fn remove_if_exists(file: &Path) -> std::io::Result<()> {
+    match std::fs::remove_file(file) {
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
     }
 }

@@ -24,6 +24,7 @@ mod networks;
 mod peers;
 mod poll;
 mod run;
+mod run_records;
 mod serial;
 mod state_file;
 mod superseded;

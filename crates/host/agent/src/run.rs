@@ -16,6 +16,7 @@ use crate::metadata::MetadataService;
 use crate::networks::HostNetworks;
 use crate::peers::{PeerEvent, Peers, Sockets};
 use crate::poll::Poll;
+use crate::run_records::{self, RunRecords};
 use crate::tpm::Tpms;
 use crate::trust::Trust;
 use crate::{client_lib, host, key};
@@ -26,8 +27,8 @@ use host_state::cpu::Processor;
 use hostnet::Watch;
 use libvirt::Address;
 use libvirt::core::{Fault, MigrationStep, Outcome, Report, Secret, Ticket, VirtCommand};
-use runtime::Daemon;
 use runtime::daemon::DaemonSignal;
+use runtime::{Daemon, System};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
 use std::path::PathBuf;
@@ -48,6 +49,7 @@ const CPU_MODELS: Ticket = CPU - 1;
 struct Shell {
     began: Instant,
     agent: Agent,
+    run_records: RunRecords,
     hypervisor: HypervisorDriver,
     folder: Folder,
     storage: Storage,
@@ -98,8 +100,7 @@ impl Shell {
         | VirtCommand::Restore(server)
         | VirtCommand::Migrate(server, MigrationStep::Prepare { .. }) = &*command
         {
-            // A new QEMU begins a new log.
-            let _ = std::fs::remove_file(self.folder.earlier_console(*server));
+            self.begin_console(*server);
             // The library may have been removed since the agent started.
             if let Some(folder) = &self.storage.client_lib {
                 client_lib::check(folder.as_ref())?;
@@ -114,7 +115,21 @@ impl Shell {
         self.peers.before(ticket, command)
     }
 
+    /// A new QEMU begins a new log. After a crash the end of the old one stays, as it may show the cause.
+    fn begin_console(&self, server: Uuid) {
+        let earlier = self.folder.earlier_console(server);
+        let _ = std::fs::remove_file(&earlier);
+
+        if self.agent.is_restarting(server)
+            && let Err(e) = host::console(&self.folder, server).and_then(|text| std::fs::write(earlier, text))
+        {
+            tracing::warn!("server {server} loses its console's text from before the crash: {e}");
+        }
+    }
+
     fn submit_commands(&mut self) {
+        self.run_records.save(self.agent.run_records());
+
         while let Some((ticket, mut command)) = self.agent.poll_command() {
             if self.is_key_owed {
                 self.give_key();
@@ -303,9 +318,11 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let sockets = libvirt.as_ref().map(|libvirt| Sockets::new(&flags.tag, libvirt, &flags.libvirt_lib));
     let (peers, mut peer_events) = Peers::new(&flags.tag, folder.clone(), sockets);
     let pending = watch::Sender::new(PendingReport::default());
+    let run_records = RunRecords::load(folder.run_records(), run_records::boot_id());
     let mut shell = Shell {
         began: Instant::now(),
-        agent: Agent::new(storage.clone()),
+        agent: Agent::new(storage.clone()).with_records(run_records.servers(), System::random_u64()),
+        run_records,
         hypervisor: libvirt.map_or_else(HypervisorDriver::fake, HypervisorDriver::libvirt),
         folder: folder.clone(),
         storage,

@@ -79,6 +79,9 @@ pub struct Hardware {
     pub rng_rate: Option<RngRate>,
     /// A watchdog, by its action.
     pub watchdog: Option<String>,
+    /// The device by which the guest's kernel reports a panic. From format level 5 on.
+    #[serde(skip_serializing_if = "is_default")]
+    pub pvpanic: bool,
     /// The channel of QEMU's guest agent.
     pub guest_agent: bool,
     /// The model of a TPM 2.0. From format level 3 on.
@@ -110,6 +113,7 @@ impl Default for Hardware {
             rng: true,
             rng_rate: None,
             watchdog: None,
+            pvpanic: false,
             guest_agent: false,
             tpm: None,
             shutdown_seconds: 60,

@@ -8,6 +8,7 @@
 //! 169.254.169.254. [`drive`] makes a disk of them.
 
 pub mod cpu;
+pub mod crash;
 pub mod diagnostics;
 pub mod disk_copy;
 pub mod drive;
@@ -16,6 +17,7 @@ pub mod incarnation;
 pub mod metadata;
 pub mod migration;
 pub mod peer;
+pub mod restart;
 pub mod sequence;
 pub mod source;
 pub mod sync;
@@ -51,6 +53,9 @@ pub struct DesiredHostState {
     /// The host reports [`AgentReport::processor`] and [`AgentReport::guest_cpus`]. From format level 3 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reports_cpus: bool,
+    /// The host reports [`ObservedServer::crash`]. From format level 5 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reports_crashes: bool,
 }
 
 /// The cloud's own cluster. It has the disks that name no other.
@@ -396,6 +401,9 @@ pub struct ObservedServer {
     /// How far the host is with each [`Disk::copy`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<disk_copy::Report>,
+    /// The guest's last crash on this host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash: Option<crash::Crash>,
 }
 
 impl ObservedServer {
@@ -415,6 +423,7 @@ impl ObservedServer {
             tries: 0,
             migration: None,
             copies: Vec::new(),
+            crash: None,
         }
     }
 }

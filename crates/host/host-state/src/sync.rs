@@ -94,6 +94,9 @@ pub struct Local {
     /// As [`DesiredHostState::reports_cpus`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub reports_cpus: bool,
+    /// As [`DesiredHostState::reports_crashes`].
+    #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
+    pub reports_crashes: bool,
 }
 
 impl Update {
@@ -152,6 +155,7 @@ impl Update {
                 ..local.plan.clone()
             },
             reports_cpus: local.reports_cpus,
+            reports_crashes: local.reports_crashes,
         })
     }
 }
@@ -196,6 +200,7 @@ mod tests {
                 consoles: vec![],
                 plan: Plan::default(),
                 reports_cpus: false,
+                reports_crashes: false,
             }),
             peers: Part::new(2, has, Vec::new),
             networks: Vec::new(),

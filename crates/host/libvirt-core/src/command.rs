@@ -5,7 +5,7 @@
 //! lists. Only the steps of a migration are different: see [`MigrationStep`].
 
 use crate::block_copy::{CopyState, DiskCopy};
-use crate::event::Event;
+use crate::event::{Event, ShutoffReason};
 use crate::link::CallError;
 use crate::migration::MigrationStep;
 use crate::refusal::{ErrorNumber, Refusal};
@@ -197,6 +197,17 @@ pub struct Observed {
     pub state: State,
     /// Why, by libvirt's numbers: they mean something else in each state.
     pub reason: i32,
+}
+
+impl Observed {
+    /// Why it does not run; `None` if it does.
+    pub fn shutoff_reason(&self) -> Option<ShutoffReason> {
+        match self.state {
+            State::Off => Some(ShutoffReason::of_state(self.reason)),
+            State::Crashed => Some(ShutoffReason::Crashed),
+            _ => None,
+        }
+    }
 }
 
 /// The state of a domain.

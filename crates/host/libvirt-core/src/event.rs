@@ -4,14 +4,19 @@ use crate::values::{DomainRef, Param};
 use crate::xdr::{self, BadBytes, Xdr};
 use uuid::Uuid;
 
-/// Events that are registered for, by libvirt's numbers: lifecycle, device removed, job with a disk, pass of
-/// a migration, job done, removal failed.
-pub(crate) const SUBSCRIBED: [i32; 6] = [0, 15, 16, 20, 21, 22];
+/// Events that are registered for, by libvirt's numbers: lifecycle, watchdog, device removed, job with a
+/// disk, pass of a migration, job done, removal failed.
+pub(crate) const SUBSCRIBED: [i32; 7] = [0, 3, 15, 16, 20, 21, 22];
+
+/// `VIR_DOMAIN_EVENT_WATCHDOG_POWEROFF`.
+const WATCHDOG_POWEROFF: i32 = 3;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// A domain began, ended, or something between.
     Lifecycle(DomainRef, Lifecycle),
+    /// The guest's watchdog has expired, and cuts its power. QEMU then exits as if it had crashed.
+    WatchdogPoweroff(DomainRef),
     /// The guest has let go of a device (its alias).
     DeviceRemoved(DomainRef, String),
     /// The guest said that it keeps a device (its alias).
@@ -34,26 +39,84 @@ pub enum Lifecycle {
     Suspended,
     Resumed,
     /// It runs no more.
-    Stopped,
+    Stopped(ShutoffReason),
     /// The guest has shut down; `Stopped` follows.
     Shutdown,
+    /// QEMU has got a signal to end. `Stopped` follows, with the reason of an ordinary shutdown.
+    Terminated,
     PmSuspended,
-    Crashed,
+    /// The guest's kernel has panicked; `Stopped` follows.
+    Panicked,
+    /// The guest's kernel has panicked, and handles that itself, as by kdump. The domain runs on.
+    CrashLoaded,
     /// A value that came after libvirt 9.
     Other(i32),
 }
 
-const LIFECYCLES: [Lifecycle; 9] = [
-    Lifecycle::Defined,
-    Lifecycle::Undefined,
-    Lifecycle::Started,
-    Lifecycle::Suspended,
-    Lifecycle::Resumed,
-    Lifecycle::Stopped,
-    Lifecycle::Shutdown,
-    Lifecycle::PmSuspended,
-    Lifecycle::Crashed,
-];
+impl Lifecycle {
+    /// By `virDomainEventType` and its detail.
+    fn of(event: i32, detail: i32) -> Lifecycle {
+        match (event, detail) {
+            (0, _) => Lifecycle::Defined,
+            (1, _) => Lifecycle::Undefined,
+            (2, _) => Lifecycle::Started,
+            (3, _) => Lifecycle::Suspended,
+            (4, _) => Lifecycle::Resumed,
+            (5, _) => Lifecycle::Stopped(ShutoffReason::of_event(detail)),
+            (6, 2) => Lifecycle::Terminated,
+            (6, _) => Lifecycle::Shutdown,
+            (7, _) => Lifecycle::PmSuspended,
+            (8, 0) => Lifecycle::Panicked,
+            (8, 1) => Lifecycle::CrashLoaded,
+            _ => Lifecycle::Other(event),
+        }
+    }
+}
+
+/// Why a domain has stopped. libvirt keeps it in memory, so its daemon forgets it when it ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShutoffReason {
+    /// QEMU has announced its end.
+    Shutdown,
+    /// A client of libvirt has cut its power.
+    Destroyed,
+    /// QEMU has died, or the guest has panicked.
+    Crashed,
+    /// It has migrated, was saved, did not start or was killed by the daemon; or the reason is unknown.
+    Other,
+}
+
+impl ShutoffReason {
+    /// By `virDomainEventStoppedDetailType`. A panic is `CRASHED` there, and QEMU's death `FAILED`.
+    fn of_event(detail: i32) -> ShutoffReason {
+        match detail {
+            0 => ShutoffReason::Shutdown,
+            1 => ShutoffReason::Destroyed,
+            2 | 5 => ShutoffReason::Crashed,
+            _ => ShutoffReason::Other,
+        }
+    }
+
+    /// By `virDomainShutoffReason`.
+    pub(crate) fn of_state(reason: i32) -> ShutoffReason {
+        match reason {
+            1 => ShutoffReason::Shutdown,
+            2 => ShutoffReason::Destroyed,
+            3 => ShutoffReason::Crashed,
+            _ => ShutoffReason::Other,
+        }
+    }
+
+    /// The reverse, for the fake daemon.
+    pub(crate) fn state_number(self) -> i32 {
+        match self {
+            ShutoffReason::Other => 0,
+            ShutoffReason::Shutdown => 1,
+            ShutoffReason::Destroyed => 2,
+            ShutoffReason::Crashed => 3,
+        }
+    }
+}
 
 /// A callback's number, which every event begins with, and the rest.
 type Of<T> = (i32, (DomainRef, T));
@@ -67,10 +130,13 @@ impl Event {
 
         Ok(Some(match procedure {
             318 => {
-                let (domain, (what, _detail)) = rest::<(i32, i32)>(payload)?;
-                let known = usize::try_from(what).ok().and_then(|n| LIFECYCLES.get(n));
-                Event::Lifecycle(domain, known.copied().unwrap_or(Lifecycle::Other(what)))
+                let (domain, (event, detail)) = rest::<(i32, i32)>(payload)?;
+                Event::Lifecycle(domain, Lifecycle::of(event, detail))
             }
+            321 => match rest::<i32>(payload)? {
+                (domain, WATCHDOG_POWEROFF) => Event::WatchdogPoweroff(domain),
+                _ => return Ok(None),
+            },
             333 => rest(payload).map(|(domain, alias)| Event::DeviceRemoved(domain, alias))?,
             367 => rest(payload).map(|(domain, alias)| Event::RemovalFailed(domain, alias))?,
             339 => {
@@ -87,11 +153,49 @@ impl Event {
     pub fn domain(&self) -> Uuid {
         match self {
             Event::Lifecycle(d, _)
+            | Event::WatchdogPoweroff(d)
             | Event::DeviceRemoved(d, _)
             | Event::RemovalFailed(d, _)
             | Event::BlockJob(d, ..)
             | Event::MigrationPass(d, _)
             | Event::JobDone(d, _) => d.uuid,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn domain() -> DomainRef {
+        DomainRef { name: "instance-00000001".into(), uuid: Uuid::from_u128(1), id: 1 }
+    }
+
+    #[test]
+    fn the_detail_tells_a_crash_from_a_shutdown() {
+        for (numbers, expected) in [
+            ((5, 0), Lifecycle::Stopped(ShutoffReason::Shutdown)),
+            ((5, 1), Lifecycle::Stopped(ShutoffReason::Destroyed)),
+            ((5, 2), Lifecycle::Stopped(ShutoffReason::Crashed)),
+            ((5, 3), Lifecycle::Stopped(ShutoffReason::Other)),
+            ((5, 5), Lifecycle::Stopped(ShutoffReason::Crashed)),
+            ((6, 1), Lifecycle::Shutdown),
+            ((6, 2), Lifecycle::Terminated),
+            ((8, 0), Lifecycle::Panicked),
+            ((8, 1), Lifecycle::CrashLoaded),
+        ] {
+            let message: Of<(i32, i32)> = (0, (domain(), numbers));
+            let event = Event::decode(318, &xdr::encode(&message)).unwrap();
+            assert_eq!(event, Some(Event::Lifecycle(domain(), expected)));
+        }
+    }
+
+    #[test]
+    fn only_a_watchdog_that_cuts_the_power_is_reported() {
+        const RESET: i32 = 2;
+        let decode = |action: i32| Event::decode(321, &xdr::encode(&(0, (domain(), action)))).unwrap();
+
+        assert_eq!(decode(WATCHDOG_POWEROFF), Some(Event::WatchdogPoweroff(domain())));
+        assert_eq!(decode(RESET), None);
     }
 }

@@ -35,8 +35,8 @@ pub use command::{
     Console, Fault, Hypervisor, Observed, Outcome, Report, Secret, SecretKind, State, Stop, Ticket,
     VirtCommand,
 };
-pub use event::{Event, Lifecycle};
-pub use fake::{Fake, FaultProfile, Machine, Writer};
+pub use event::{Event, Lifecycle, ShutoffReason};
+pub use fake::{Fake, FaultProfile, Incident, Machine, Writer};
 pub use jobs::{JobTimeouts, Jobs};
 pub use link::{Broken, CallError, CallId, Link};
 pub use migration::MigrationStep;

@@ -288,6 +288,7 @@ fn bury(state: &mut State, mut s: Server, now: Timestamp) {
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
     (s.disks, s.nics) = (Vec::new(), Vec::new());
     state.compute.guests.remove(&s.id);
+    state.compute.crashes.remove(&s.id);
     state.compute.tpms.remove(&s.id);
     state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
     state.compute.save(s);

@@ -1,9 +1,10 @@
 //! The inside of a server.
 //!
 //! - `guest`, `password`: what a guest is told, and tells. `tpm`: the state of its TPM.
-//! - `consoles`: its serial port and its screen. `diagnostics`: its counters.
+//! - `consoles`: its serial port and its screen. `diagnostics`: its counters. `crashes`: its crashes.
 
 pub mod consoles;
+pub mod crashes;
 pub mod diagnostics;
 pub mod guest;
 pub mod password;

@@ -31,8 +31,11 @@ fn has_uefi(machine: &Hardware) -> bool {
 }
 
 fn profile_of(state: &State, image: &Properties, s: &Server) -> Result<Profile, Fault> {
-    let profile = profile::resolve(image, &s.size.specs, s.size.vcpus)?;
+    let mut profile = profile::resolve(image, &s.size.specs, s.size.vcpus)?;
     profile.machine.tpm.iter().try_for_each(|_| state.check_level(CloudLevel::V3, "TPMs"))?;
+
+    // Windows reboots by itself after a crash, and would show the device as unknown.
+    profile.machine.pvpanic = state.level() >= CloudLevel::V5 && !profile.machine.windows;
     Ok(profile)
 }
 
@@ -189,6 +192,7 @@ pub fn resize(state: &State, s: &mut Server) -> Result<(), Fault> {
     resolve(state, s)?;
     let machine = &mut s.hardware.profile.machine;
     machine.cpu = old.machine.cpu;
+    machine.pvpanic = old.machine.pvpanic;
 
     // The guest's UEFI variables have the keys, or lack them.
     if machine.firmware != old.machine.firmware {

@@ -6,7 +6,7 @@
 
 use super::scheduler;
 use crate::actions::tasks;
-use crate::guests::guest;
+use crate::guests::{crashes, guest};
 use crate::hardware::cpu;
 use crate::input::LaxBody;
 use crate::migration::live_migration;
@@ -256,6 +256,10 @@ fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &
         return;
     }
 
+    if let Some(crash) = report.crash {
+        crashes::handle_report(state, &server, host, crash, now);
+    }
+
     devices(state, now, &mut server, report);
     server.power = report.power;
     server.started = server.started.max(report.started);
@@ -265,7 +269,7 @@ fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &
     let has_arrived = is_current && (report.done || report.ended);
 
     if is_current && report.ended {
-        // The guest has shut itself down, and must not be started again.
+        // The guest has shut itself down or is exempt from restarts, and must not be started again.
         server.desired.number += 1;
         server.desired.power = Power::Off;
         server.desired.is_suspended = false;

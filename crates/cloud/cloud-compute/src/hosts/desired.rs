@@ -95,6 +95,7 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
         consoles: consoles(state, host),
         plan: other_services::with_queues(state, cloud_network::local_plan(state, host)),
         reports_cpus: state.level() >= CloudLevel::V3,
+        reports_crashes: state.level() >= CloudLevel::V5,
     }
 }
 
@@ -166,6 +167,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
         storage: storage(ctx),
         network: Plan { balancers: balancers.into_iter().filter_map(|part| part.content).collect(), ..plan },
         reports_cpus: state.level() >= CloudLevel::V3,
+        reports_crashes: state.level() >= CloudLevel::V5,
     })
 }
 

@@ -17,12 +17,10 @@ use cloud_state::feed::digest;
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, State, Timestamp, uuid_of};
 use host_state::Power;
+use host_state::restart::RestartPolicy;
 use http_core::Fault;
-use http_core::query::parse_bool;
 use levels::CloudLevel;
 
-/// Masakari's key in a server's metadata. With a false value the server does not restart by itself.
-const HA_ENABLED: &str = "HA_Enabled";
 const ACTION: &str = "evacuate";
 
 /// The action `evacuate`.
@@ -135,7 +133,7 @@ pub fn explain_wait(state: &mut State, source: &str, why: &str, now: Timestamp) 
 
 /// The host on which a server of `source` would restart by itself now.
 fn restart_target(state: &State, s: &Server, source: &str, now: Timestamp) -> Option<String> {
-    let is_exempt = s.metadata.get(HA_ENABLED).is_some_and(|value| parse_bool(value) == Some(false));
+    let is_exempt = !RestartPolicy::of(&s.metadata).is_enabled;
 
     // A live migration's other host may have the guest.
     let is_migrating = s.step() == Some(&Step::Migration);

@@ -1,6 +1,7 @@
 //! What the steward asks of the cloud: its health, where its disks are, a guest's standstill, and a user's
 //! rights to backups.
 
+use crate::guests::crashes;
 use crate::{common, images};
 use cloud_api::Success;
 use cloud_api::compute::operator::{
@@ -117,6 +118,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
             .chain(backends)
             .chain(refused)
             .chain(routers)
+            .chain(crashes::health_checks(state, ctx.now.into()))
             .chain(physical_network_checks(state))
             .chain(names)
             .chain(directories)

@@ -1,6 +1,7 @@
 //! The compute service's records and jobs, and the leader's memory of hosts.
 
 mod cpu;
+mod crash;
 mod disks;
 mod fence;
 pub mod hardware;
@@ -14,6 +15,7 @@ mod server;
 mod tls;
 
 pub use cpu::*;
+pub use crash::*;
 pub use disks::*;
 pub use fence::*;
 pub use host::*;

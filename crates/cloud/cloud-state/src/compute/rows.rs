@@ -43,6 +43,8 @@ crate::table::tables! {
         servers: Server,
         /// What their guests were given, and have posted.
         guests: GuestRecord,
+        /// How they have last crashed.
+        crashes: super::crash::LastCrash,
         /// What their TPMs keep.
         tpms: TpmState,
         /// Records of all services whose import is not committed.

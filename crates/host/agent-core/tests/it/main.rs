@@ -3,6 +3,7 @@
 mod backends;
 mod balancers;
 mod contents;
+mod crashes;
 mod evacuations;
 mod fences;
 mod golden;

@@ -8,7 +8,7 @@ use crate::ledger::Ledger;
 use crate::members::{self, MemberEvent, Members};
 use crate::peers::{Delivery, Peers};
 use crate::writers::Writers;
-use agent_core::{Agent, Storage};
+use agent_core::{Agent, RunRecord, Storage};
 use cloud_core::compute::DiskJob;
 use cloud_core::identity::BootstrapOptions;
 use cloud_core::jobs::{JobOutcome, JobSpec as Job, JobTransition};
@@ -49,6 +49,8 @@ pub struct Host {
     pub fake: Fake,
     /// `None` while it is dead.
     pub agent: Option<Agent>,
+    /// What its last agent has saved since the host has booted.
+    run_records: BTreeMap<String, RunRecord>,
     /// How often its agent was started.
     starts: u64,
     /// Its agent does not reach the cloud before this time.
@@ -207,6 +209,7 @@ impl World {
                 has_power: true,
                 fake,
                 agent,
+                run_records: BTreeMap::new(),
                 starts: 0,
                 cut_until: Duration::ZERO,
                 desired: DesiredHostState::default(),
@@ -423,7 +426,7 @@ impl World {
         answer.value()
     }
 
-    fn login(&mut self) {
+    pub fn login(&mut self) {
         let user = json!({"name": "admin", "domain": {"id": "default"}, "password": "x"});
         let body = json!({"auth": {
             "identity": {"methods": ["password"], "password": {"user": user}},
@@ -439,6 +442,7 @@ impl World {
         self.hosts[n].fake.power_cut(self.now);
         self.hosts[n].has_power = false;
         self.kill_agent(n);
+        self.hosts[n].run_records.clear();
     }
 
     /// The host forgets all domains, as one with `--fake` does when its agent ends.
@@ -450,13 +454,16 @@ impl World {
 
     pub fn kill_agent(&mut self, n: usize) {
         self.hosts[n].fake.hang_up(self.now, JobTimeouts::default());
-        self.hosts[n].agent = None;
+        if let Some(agent) = self.hosts[n].agent.take() {
+            self.hosts[n].run_records = agent.run_records();
+        }
     }
 
     pub fn revive(&mut self, n: usize) {
         let host = &mut self.hosts[n];
         if host.agent.is_none() {
-            host.agent = Some(Agent::new(storage()));
+            let seed = (host.starts + 1) << 32;
+            host.agent = Some(Agent::new(storage()).with_records(host.run_records.clone(), seed));
             (host.has_power, host.address_report) = (true, AddressReport::Due);
             host.unreported.clear();
             host.balancers.restart_agent();

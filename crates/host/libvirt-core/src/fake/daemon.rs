@@ -5,6 +5,7 @@
 
 mod block_copy;
 mod counters;
+mod incident;
 mod migration;
 
 use crate::calls::{
@@ -14,7 +15,7 @@ use crate::calls::{
     Undefine, UndefineSecret, XML_INACTIVE,
 };
 use crate::command::State;
-use crate::event::{Event, Lifecycle};
+use crate::event::{Event, Lifecycle, ShutoffReason};
 use crate::frame::Request;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::values::{BlockInfo, DomainRef, Param, Record, SecretRef, Value};
@@ -22,6 +23,7 @@ use crate::xdr;
 use crate::xml::{DeviceName, Element, ObservedDomain};
 use block_copy::BlockCopyJob;
 use bytes::Bytes;
+pub use incident::Incident;
 use migration::Job;
 pub(super) use migration::SLICE_TIME;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +59,8 @@ pub(super) enum Act {
     LetGo(Uuid, String),
     /// Has shut down.
     End(Uuid),
+    /// Does or suffers something that nobody has asked for.
+    Incident(Uuid, Incident),
     /// Has sent another slice of its memory.
     Send(Uuid),
     /// Its QEMU has copied another slice of the disk with this target.
@@ -96,6 +100,8 @@ pub(super) struct Daemon {
     secrets: BTreeMap<Uuid, (String, bool)>,
     /// Sizes of disks by their source.
     sizes: BTreeMap<String, u64>,
+    /// Why each guest has last stopped.
+    pub(super) shutoff_reasons: BTreeMap<Uuid, ShutoffReason>,
     started: i32,
     pub(super) events: Vec<Event>,
     pub(super) acts: Vec<Act>,
@@ -194,7 +200,7 @@ impl Daemon {
             Save::NUMBER => answer(request, |call: Save| {
                 let xml = self.idle(call.domain.uuid)?.xml.clone();
                 self.saved.insert(call.domain.uuid, xml);
-                self.end(call.domain.uuid);
+                self.end(call.domain.uuid, ShutoffReason::Other);
                 Ok(())
             }),
             Define::NUMBER => answer(request, |call: Define| self.define(&call.xml)),
@@ -207,7 +213,7 @@ impl Daemon {
             Create::NUMBER => answer(request, |call: Create| self.create(call.domain.uuid, call.flags)),
             Destroy::NUMBER => answer(request, |call: Destroy| {
                 self.live(call.domain.uuid)?;
-                self.end(call.domain.uuid);
+                self.end(call.domain.uuid, ShutoffReason::Destroyed);
                 Ok(())
             }),
             Shutdown::NUMBER => answer(request, |call: Shutdown| {
@@ -296,7 +302,8 @@ impl Daemon {
     /// Lets a guest do something, now that its time has come.
     pub(super) fn act(&mut self, act: Act) {
         match act {
-            Act::End(uuid) => self.end(uuid),
+            Act::End(uuid) => self.end(uuid, ShutoffReason::Shutdown),
+            Act::Incident(uuid, incident) => self.suffer(uuid, incident),
             Act::Send(uuid) => self.send(uuid),
             Act::Copy(uuid, target) => self.copy_slice(uuid, &target),
             Act::LetGo(uuid, alias) => self.let_go(uuid, &alias),
@@ -308,6 +315,7 @@ impl Daemon {
         self.guests.values_mut().for_each(|g| g.live = None);
         self.guests.retain(|_, g| g.defined.is_some());
         self.secrets.clear();
+        self.shutoff_reasons.clear();
         (self.events, self.acts) = (Vec::new(), Vec::new());
     }
 
@@ -363,7 +371,9 @@ impl Daemon {
     fn records(&self) -> Vec<Record> {
         let record = |uuid: &Uuid| {
             let state = Param { field: "state.state".to_owned(), value: Value::Int(self.state(*uuid)) };
-            Some(Record { domain: self.by_uuid(*uuid).ok()?, params: vec![state] })
+            let number = self.shutoff_reasons.get(uuid).map_or(0, |reason| reason.state_number());
+            let reason = Param { field: "state.reason".to_owned(), value: Value::Int(number) };
+            Some(Record { domain: self.by_uuid(*uuid).ok()?, params: vec![state, reason] })
         };
         self.guests.keys().filter_map(record).collect()
     }
@@ -415,13 +425,14 @@ impl Daemon {
         self.by_uuid(uuid)
     }
 
-    fn end(&mut self, uuid: Uuid) {
+    fn end(&mut self, uuid: Uuid, reason: ShutoffReason) {
         if self.live(uuid).is_ok() {
             self.cancel(uuid);
             if let Some(guest) = self.guests.get_mut(&uuid) {
                 guest.live = None;
             }
-            self.push_event(uuid, Lifecycle::Stopped);
+            self.shutoff_reasons.insert(uuid, reason);
+            self.push_event(uuid, Lifecycle::Stopped(reason));
             self.guests.retain(|_, g| g.defined.is_some() || g.live.is_some());
         }
     }

@@ -14,7 +14,7 @@ use crate::link::CallError;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::xdr;
 use daemon::{Act, Daemon, SLICE_TIME};
-pub use daemon::{Machine, Writer};
+pub use daemon::{Incident, Machine, Writer};
 use rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -115,9 +115,15 @@ impl Fake {
         if self.rng.one_in(2) {
             self.daemon.forget_pivots();
         }
+        self.daemon.shutoff_reasons.clear();
         self.disconnect();
         self.jobs.lost("the daemon was killed");
         self.dial(now);
+    }
+
+    /// Something happens to a guest, if it runs.
+    pub fn inflict(&mut self, now: Duration, uuid: Uuid, incident: Incident) {
+        self.schedule(now, Due::Guest(Act::Incident(uuid, incident)));
     }
 
     /// The copies of disks that are under way fail.

@@ -79,7 +79,7 @@ pub(super) async fn detach(
             match event {
                 Event::DeviceRemoved(_, gone) if gone == alias => return Ok(()),
                 // (It may be an old event: the next round checks.)
-                Event::Lifecycle(_, Lifecycle::Stopped) => break,
+                Event::Lifecycle(_, Lifecycle::Stopped(_)) => break,
                 _ => {}
             }
         }

@@ -122,7 +122,7 @@ pub(super) async fn stop(
 
         let again = end.min(ctx.now() + timeouts.retry_interval);
         while let Some(event) = ctx.next_event(again).await {
-            if matches!(event, Event::Lifecycle(_, Lifecycle::Stopped)) {
+            if matches!(event, Event::Lifecycle(_, Lifecycle::Stopped(_))) {
                 break;
             }
         }

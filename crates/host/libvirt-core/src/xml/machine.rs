@@ -135,6 +135,10 @@ pub(super) fn built_in_devices(hardware: &Hardware) -> Vec<Element> {
         all.push(Element::new("watchdog").with("model", "i6300esb").with("action", action));
     }
 
+    if hardware.pvpanic {
+        all.push(Element::new("panic").with("model", "isa"));
+    }
+
     if let Some(model) = &hardware.tpm {
         let backend = Element::new("backend").with("type", "emulator").with("version", "2.0");
         all.push(Element::new("tpm").with("model", model).holding([backend]));

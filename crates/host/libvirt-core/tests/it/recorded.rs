@@ -138,7 +138,8 @@ fn events_are_read() {
         .collect();
 
     use Lifecycle::{Defined, Resumed, Started, Stopped, Suspended, Undefined};
-    assert_eq!(lives, [Defined, Resumed, Started, Suspended, Resumed, Suspended, Stopped, Undefined]);
+    let stopped = Stopped(libvirt_core::ShutoffReason::Other);
+    assert_eq!(lives, [Defined, Resumed, Started, Suspended, Resumed, Suspended, stopped, Undefined]);
     assert!(events.iter().any(|e| matches!(e, Event::DeviceRemoved(_, alias) if alias == "virtio-disk1")));
     assert!(events.iter().any(|e| matches!(e, Event::MigrationPass(_, 1))));
     assert!(events.iter().any(|e| matches!(e, Event::JobDone(_, params) if params.len() == 17)));

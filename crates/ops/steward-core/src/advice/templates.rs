@@ -162,6 +162,10 @@ pub fn for_check(code: &str) -> &'static str {
             "Its servers cannot be changed. In the working folder of `deploy`, remove the host's secret: `rm \
              agent.NAME.secret`. Then admit it again: `loligo deploy apply`."
         }
+        "CLOUD_SERVER_CRASHED" => {
+            "Look for a panic in the guest's console: `openstack console log show SERVER`. On its host, look for \
+             the OOM killer: `journalctl --dmesg --priority warning`. The warning ends an hour after the last crash."
+        }
         "CLOUD_ROUTER_FAILED" => {
             "Its floating IPs do not work. The host tries again every 15 s. There, read the agent's log as root: \
              `journalctl --lines 50 --unit loligo-agent`."

@@ -5,7 +5,7 @@ use crate::calls::{
     AbortJob, IsPersistent, JobStatistics, MIGRATE_PAUSED, MigrateBegin, MigrateConfirm, MigrateFinish,
     MigratePerform, MigratePrepare, MigrationDowntime, Procedure,
 };
-use crate::event::Lifecycle;
+use crate::event::{Lifecycle, ShutoffReason};
 use crate::frame::Request;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::values::{DomainRef, Param, Value};
@@ -85,7 +85,7 @@ impl Daemon {
                 if call.cancelled != 0 {
                     return self.halt(call.domain.uuid, was_paused);
                 }
-                self.end(call.domain.uuid);
+                self.end(call.domain.uuid, ShutoffReason::Other);
                 Ok(())
             }),
             AbortJob::NUMBER => answer(request, |call: AbortJob| match self.cancel(call.domain.uuid) {
@@ -150,7 +150,7 @@ impl Daemon {
     pub(in crate::fake) fn break_off_finish(&mut self, request: &Request) {
         let call = xdr::decode::<MigrateFinish>(request.arguments()).ok();
         if let Some(Ok(domain)) = call.map(|call| self.persist(text(&call.params, "destination_name"))) {
-            self.end(domain.uuid);
+            self.end(domain.uuid, ShutoffReason::Other);
         }
     }
 
@@ -186,7 +186,7 @@ impl Daemon {
         for uuid in Vec::from_iter(self.guests.keys().copied()) {
             let Ok(live) = self.live(uuid) else { continue };
             match live.job {
-                Some(Job::Incoming) => self.end(uuid),
+                Some(Job::Incoming) => self.end(uuid, ShutoffReason::Other),
                 Some(Job::Sending { .. }) if !was_complete => drop(self.cancel(uuid)),
                 Some(_) => (live.job, live.is_paused) = (None, true),
                 None => {}
