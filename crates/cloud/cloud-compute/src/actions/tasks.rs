@@ -69,6 +69,11 @@ pub fn begin(
 
     server.task = Some(Task { steps, then, since: now, action, last_error: None, late: false });
     server.updated = now;
+
+    // A deletion may end within this change. Until the server is stored as going, it holds its volumes.
+    if server.is_going() {
+        state.compute.save(server.clone());
+    }
     enter(state, server, now);
 }
 

@@ -313,3 +313,26 @@ fn a_job_that_fails_for_good_is_not_given_without_a_pause() {
     assert_eq!(status(&mut w, &id), "ERROR");
     assert!(w.ordered < 10, "{} jobs in two minutes", w.ordered);
 }
+
+#[test]
+fn a_shelved_server_takes_its_root_volume_along() {
+    let mut w = World::new(4, 1, FaultProfile::GOOD);
+    flavors(&mut w);
+    w.run(1);
+
+    let disk = json!({
+        "source_type": "blank", "destination_type": "volume", "boot_index": 0, "volume_size": 1,
+        "delete_on_termination": true,
+    });
+    let server =
+        json!({"name": "s", "flavorRef": "small", "networks": "none", "block_device_mapping_v2": [disk]});
+    let id = id_of(&w.ok(Post, "/compute/v2.1/servers", json!({"server": server})));
+    settle(&mut w, &id, "ACTIVE");
+    assert_eq!(act(&mut w, &id, json!({"shelve": null})), 202);
+    settle(&mut w, &id, "SHELVED_OFFLOADED");
+    assert_eq!(w.volumes.len(), 1);
+
+    w.ok(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null);
+    w.run(50);
+    assert_eq!(w.volumes.len(), 0);
+}
