@@ -2,14 +2,13 @@
 //! use any more.
 
 use crate::actions::tasks;
-use crate::hosts::fence;
+use crate::hosts::failure;
 use crate::migration::live_migration;
 use crate::other_services;
 use crate::snapshots::restores;
 use cloud_state::compute::{ConsolesBy, Hosts, MigrationsBy, Server, ServersBy};
 use cloud_state::table::Row;
 use cloud_state::{HostFailure, State, Timestamp};
-use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
 
@@ -20,22 +19,8 @@ const KEPT_MAX: usize = 20_000;
 
 /// The leader calls this every few seconds.
 pub fn housekeeping(state: &mut State, hosts: &Hosts, options: HostFailure, now: Utime) {
-    hosts.tick(now);
-    let census = fence::Census::take(&state.compute, hosts, now);
-    let silent = census.late.iter().filter(|h| h.up && hosts.is_silent(now, &h.name));
-    for mut h in silent.cloned() {
-        let name = h.name.clone();
-        (h.up, h.since) = (false, Timestamp::from(now));
-        state.compute.hosts.put(h);
-        other_services::host_lives(state, &name, false);
-        // Format level 1 has no fences.
-        if state.level() < CloudLevel::V2 && options.enabled {
-            cloud_network::fail_over(state, &name);
-        }
-        tasks::without(state, &name, Timestamp::from(now));
-    }
+    failure::check(state, hosts, options, now);
 
-    fence::tick(state, hosts, &census, options, now);
     let now = Timestamp::from(now);
     tasks::check_timeouts(state, now);
     live_migration::check_timeouts(state, now);

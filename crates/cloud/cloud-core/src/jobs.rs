@@ -4,6 +4,7 @@
 //! next begins when it has ended: a volume that is deleted while it is made would else be made behind its
 //! deletion.
 
+use cloud_state::compute::FenceJob;
 use cloud_state::jobs::JobUpdate;
 pub use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,8 @@ const AT_ONCE: usize = 64;
 /// Behind a failure a job waits so long, and twice as long behind the next one.
 const WAIT: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// The same for the probe of a host: one that was spared may fail at any time.
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// A change of what is carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +160,9 @@ impl Jobs {
             // (A record may go on wanting a job that has failed for good.)
             JobOutcome::Failed { .. } => {
                 let before = self.paused.get(&key).filter(|p| p.spec == spec);
-                let wait = before.map_or(WAIT, |p| (p.wait * 2).min(WAIT_MAX));
+                let is_probe = matches!(spec, JobSpec::Fence(FenceJob::Probe(_)));
+                let longest = if is_probe { PROBE_WAIT_MAX } else { WAIT_MAX };
+                let wait = before.map_or(WAIT, |p| (p.wait * 2).min(longest));
                 self.pause(key.clone(), Pause { spec: spec.clone(), until: now + wait, wait });
             }
             _ => drop(self.paused.remove(&key)),

@@ -6,7 +6,7 @@
 
 use cloud_state::State;
 use cloud_state::balancer::{Placement, PlacementsBy};
-use cloud_state::compute::{Aggregate, AggregatesBy};
+use cloud_state::compute::{Aggregate, AggregatesBy, HostFaultKind};
 use cloud_state::network::{Port, PortsBy, RetiredPortsBy, Router, RoutersBy, Tables, Withheld};
 use cloud_state::storage::DEFAULT_ZONE;
 
@@ -94,8 +94,12 @@ pub fn schedule_routers(all: &mut Tables, failed: Option<&str>) {
     }
 }
 
-fn is_disabled(state: &State, host: &str) -> bool {
-    state.compute.hosts.get(host).is_some_and(|host| !host.enabled)
+/// True for a host that is disabled, or is about to be fenced because it has lost the storage.
+fn is_avoided(state: &State, host: &str) -> bool {
+    let all = &state.compute;
+    let has_lost_storage = all.host_fault(host) == Some(HostFaultKind::NoStorage);
+    all.hosts.get(host).is_some_and(|host| !host.enabled)
+        || has_lost_storage && all.fences.get(host).is_some()
 }
 
 /// The availability zone of a compute host.
@@ -103,14 +107,14 @@ pub fn host_zone<'s>(state: &'s State, host: &str) -> &'s str {
     state.compute.aggregates.by(AggregatesBy::Host(host)).find_map(Aggregate::zone).unwrap_or(DEFAULT_ZONE)
 }
 
-/// Gives a host to a balancer that runs nowhere. It gets a disabled one, one outside its zone, or its last,
+/// Gives a host to a balancer that runs nowhere. It gets an avoided one, one outside its zone, or its last,
 /// only if it must.
 pub fn move_balancer(state: &mut State, old: Placement) {
     let chosen = state.balancer.zones.get(&old.id);
     let cost = |host: &str| {
         let is_outside_zone = chosen.is_some_and(|chosen| chosen.zone != host_zone(state, host));
         let load = state.balancer.placements.totals(PlacementsBy::Host(host)).count;
-        (is_disabled(state, host), is_outside_zone, host == old.host, load)
+        (is_avoided(state, host), is_outside_zone, host == old.host, load)
     };
     let host = old.choose(&state.network, cost);
 
@@ -179,12 +183,11 @@ pub fn fail_over(state: &mut State, host: &str) {
     balancers_on(state, host).into_iter().for_each(|placement| move_balancer(state, placement));
 }
 
-/// Withdraws the balancers of a disabled host that an enabled one can take. Returns how many are leaving,
+/// Withdraws the balancers of an avoided host that another one can take. Returns how many are leaving,
 /// and how many stay.
 pub fn drain_balancers(state: &mut State, host: &str) -> [usize; 2] {
     let is_alive = state.network.hosts.get(host).is_some_and(|host| host.alive);
-    let can_leave =
-        |p: &Placement| is_alive && p.candidates(&state.network).any(|to| !is_disabled(state, to));
+    let can_leave = |p: &Placement| is_alive && p.candidates(&state.network).any(|to| !is_avoided(state, to));
     let (leaving, staying): (Vec<_>, Vec<_>) = balancers_on(state, host).into_iter().partition(can_leave);
     let counts = [leaving.len(), staying.len()];
     leaving.into_iter().for_each(|placement| withdraw_balancer(state, placement));

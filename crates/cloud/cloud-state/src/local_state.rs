@@ -12,6 +12,7 @@ use crate::rights::RoleOptions;
 use crate::secrets::Secrets;
 use crate::storage::Health;
 use host_state::cpu::CpuChoice;
+use levels::CloudLevel;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,13 +53,27 @@ pub struct Options {
 pub struct HostFailure {
     /// It fences the host, and moves its servers and routers.
     pub enabled: bool,
-    /// After this much silence.
-    pub timeout: Duration,
+    /// After this much silence. Without one, the format level decides.
+    pub timeout: Option<Duration>,
+    /// When most hosts have booted, the others have so long to follow.
+    pub boot_timeout: Duration,
 }
 
 impl HostFailure {
     /// A host that is cut off needs this long to notice it, and to stop its routers.
-    pub const TIMEOUT_MIN: Duration = Duration::from_secs(20);
+    pub const TIMEOUT_MIN: Duration = Duration::from_secs(15);
+
+    /// The timeout in force. A cloud that may still be rolled back keeps that of release 0.5.
+    pub fn timeout_at(&self, level: CloudLevel) -> Duration {
+        let default = if level >= CloudLevel::V5 { Self::TIMEOUT_MIN } else { Duration::from_secs(20) };
+        self.timeout.unwrap_or(default)
+    }
+}
+
+impl Default for HostFailure {
+    fn default() -> HostFailure {
+        HostFailure { enabled: true, timeout: None, boot_timeout: Duration::from_secs(600) }
+    }
 }
 
 impl Default for Options {
@@ -74,7 +89,7 @@ impl Default for Options {
             mtu: MtuOptions::default(),
             designate: None,
             auth_ttl: Duration::from_secs(15 * 60),
-            host_failure: HostFailure { enabled: true, timeout: HostFailure::TIMEOUT_MIN },
+            host_failure: HostFailure::default(),
             rate_limit_per_user: 1000,
             cpu: None,
         }

@@ -4,6 +4,7 @@
 
 use crate::secrets::Secrets;
 use crate::table::{Row, Walk, tables};
+use crate::vault::mac;
 use core::net::SocketAddr;
 pub use host_state::incarnation::Incarnation;
 use http_core::Fault;
@@ -16,6 +17,13 @@ use types::Utime;
 
 /// An upload that has not been reported for so long has ended.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The object of the cloud's owner record, in the pool of images. Only copies of one cloud have the same.
+pub fn owner_object(secret: &[u8; 32]) -> String {
+    let digest = mac(secret, &[b"owner record"]);
+    let digits: String = digest[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("loligo_cloud.{digits}")
+}
 
 /// A member's name, and the identity of its store in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]

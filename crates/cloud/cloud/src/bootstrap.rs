@@ -113,7 +113,10 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                     let seconds = number?.into();
                     let least = HostFailure::TIMEOUT_MIN.as_secs();
                     ensure!(seconds >= least, "[{section}] {key} is at least {least} seconds, not {seconds}");
-                    options.host_failure.timeout = Duration::from_secs(seconds);
+                    options.host_failure.timeout = Some(Duration::from_secs(seconds));
+                }
+                ("host_failure", "boot_timeout") => {
+                    options.host_failure.boot_timeout = Duration::from_secs(number?.into());
                 }
                 ("DEFAULT", _) => tracing::warn!("{}: {}", path.display(), ini::meaningless(section, key)),
                 _ => anyhow::bail!("{}: [{section}] {key} is no option of this cloud", path.display()),
@@ -276,10 +279,12 @@ mod tests {
         assert_eq!([cpu("cpu_mode = host-passthrough\n"), cpu("cpu_mode =\n")], [None, None]);
         assert_eq!(with("[api]\nrate_limit_per_user = 0\n").unwrap().rate_limit_per_user, 0);
 
-        let o = with("\u{feff}[host_failure]\r\nenabled = False\r\ntimeout = 90").unwrap();
-        assert_eq!(o.host_failure, HostFailure { enabled: false, timeout: Duration::from_secs(90) });
+        let o =
+            with("\u{feff}[host_failure]\r\nenabled = False\r\ntimeout = 90\r\nboot_timeout = 0").unwrap();
+        let timeout = Some(Duration::from_secs(90));
+        assert_eq!(o.host_failure, HostFailure { enabled: false, timeout, boot_timeout: Duration::ZERO });
         assert!(
-            with("[host_failure]\ntimeout = 19").is_err() && with("[host_failure]\nenabled = 2").is_err()
+            with("[host_failure]\ntimeout = 14").is_err() && with("[host_failure]\nenabled = 2").is_err()
         );
     }
 

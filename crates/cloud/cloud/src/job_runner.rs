@@ -9,9 +9,10 @@ use crate::disks::{
 };
 use crate::downloads::{Downloads, download};
 use crate::fencing::{Fencing, Leadership};
+use crate::host_probe;
 use crate::requests::Requests;
 use crate::sweeper::Sweeper;
-use cloud_core::compute::{DiskJob, FenceJob};
+use cloud_core::compute::{DiskJob, FenceJob, HostProbe};
 use cloud_core::image;
 use cloud_core::jobs::{JobOutcome, JobSpec, JobTransition};
 use cloud_core::storage::{Account, CephPool, ClusterId, Location, Storage};
@@ -94,6 +95,16 @@ impl JobRunner {
         self.requests.raft_group.machine().view().is_uploading(System::now(), ticket)
     }
 
+    /// A host that is spared is probed again and again, which must not fill the log.
+    fn is_spared_already(&self, job: &JobSpec, why: &str) -> bool {
+        let JobSpec::Fence(FenceJob::Probe(host)) = job else { return false };
+        let machine = self.requests.raft_group.machine();
+        let mut fences = machine.state().compute.fences.iter();
+        fences.any(|fence| {
+            fence.addresses.as_ref() == Some(&host.addresses) && fence.last_error.as_deref() == Some(why)
+        })
+    }
+
     async fn run(&self, leadership: Option<Leadership>, job: JobSpec, stop: Stop) -> JobOutcome {
         let Some(leadership) = leadership.filter(|_| !self.waits_for_upload(&job)) else {
             return JobOutcome::Later(RETRY);
@@ -104,6 +115,9 @@ impl JobRunner {
             // After failures the pauses would grow, and this one is a guest's downtime.
             Err(_) if matches!(job, JobSpec::Disks(DiskJob::AwaitClosed { is_reported: true, .. })) => {
                 JobOutcome::Later(Duration::from_secs(1))
+            }
+            Err(Fail { why, again, .. }) if self.is_spared_already(&job, &why) => {
+                JobOutcome::Failed { why, again }
             }
             outcome => outcome.unwrap_or_else(failed),
         }
@@ -124,9 +138,9 @@ impl JobRunner {
                 let leadership = self.fencing.leadership();
                 self.running.borrow_mut().insert(number, stop.clone());
                 spawn_local(async move {
-                    let uses_storage = !matches!(job, JobSpec::Dns(_));
+                    let may_fill_trash = !matches!(job, JobSpec::Dns(_) | JobSpec::Fence(_));
                     let outcome = this.run(leadership, job, stop).await;
-                    if uses_storage {
+                    if may_fill_trash {
                         this.sweeper.wake();
                     }
                     this.running.borrow_mut().remove(&number);
@@ -305,13 +319,17 @@ async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
     let user = account.entity();
     match job {
         // A host without real guests has no part in Ceph.
-        Probe { addresses, .. } | Raise(_, addresses) | Lift(_, addresses) if addresses.is_empty() => Ok(()),
-        Probe { addresses, spare_if_alive } => {
-            leader
-                .run_as(&account, async move |local| {
-                    hosts::probe(local, &user, addresses, spare_if_alive).await
-                })
-                .await
+        Probe(HostProbe { addresses, .. }) | Raise(_, addresses) | Lift(_, addresses)
+            if addresses.is_empty() =>
+        {
+            Ok(())
+        }
+        Probe(host) => {
+            let machine_answers = host_probe::check_failed(leader, &host).await?.machine_answers;
+            let check = async move |local| {
+                hosts::check_can_raise(local, &user, host.addresses, machine_answers).await
+            };
+            leader.run_as(&account, check).await
         }
         Raise(_, addresses) => {
             let is_probed = cluster.is_none();

@@ -32,6 +32,7 @@ mod flows;
 mod folder;
 mod front;
 mod health;
+mod host_probe;
 mod host_settings;
 mod hosts;
 mod inspection;

@@ -8,9 +8,10 @@ use crate::ceph::{Ceph, Client};
 use crate::disks::{At, Fail};
 use crate::requests::Requests;
 use bytes::Bytes;
-use cloud_core::members::ownership::{OwnerRecord, Superseded, object_name};
-use cloud_core::members::{Incarnation, JobClient};
+use cloud_core::members::ownership::{OwnerRecord, Superseded};
+use cloud_core::members::{Incarnation, JobClient, owner_object};
 use cloud_core::storage::Account;
+use host_state::incarnation::OWNER_XATTR;
 use messages::OsdFlags;
 use rados::Local;
 use rados_core::op::Cmp;
@@ -23,8 +24,6 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 use types::Errno;
 
-/// Holds the record. A full cluster still takes an xattr, and deletions must go on there.
-const XATTR: &[u8] = b"owner";
 /// A former member may be paused for any time, so its clients are blocklisted for ten years.
 const FENCE_TERM: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// Between two checks of the record.
@@ -62,7 +61,7 @@ pub struct Ownership {
 impl Ownership {
     pub fn new(ceph: Rc<Ceph>, requests: Rc<Requests>, secret: &[u8; 32]) -> Ownership {
         let (confirmed, registered, registration, superseded) = Default::default();
-        let object = object_name(secret);
+        let object = owner_object(secret);
         let checked_until = watch::Sender::new(Instant::now());
         Ownership { ceph, requests, object, confirmed, registered, registration, checked_until, superseded }
     }
@@ -248,7 +247,7 @@ async fn open(local: Local, pool: &str) -> Result<Pool<Local>, Errno> {
 
 /// The record's text, if there is one. ENOENT without the pool.
 async fn read(local: Local, pool: &str, object: String) -> Result<Option<Bytes>, Errno> {
-    match open(local.clone(), pool).await?.get_xattr(object, XATTR).await {
+    match open(local.clone(), pool).await?.get_xattr(object, OWNER_XATTR).await {
         Err(Errno::ENOENT) => Ok(None),
         Err(Errno::ESHUTDOWN) => {
             // The client is blocklisted. It is replaced once its map says so.
@@ -268,10 +267,10 @@ async fn swap(
     new: &[u8],
 ) -> Result<Swap, Errno> {
     let guard = match old {
-        Some(old) => Op::write().assert_exists().cmp_xattr(XATTR, Cmp::Eq, &old),
+        Some(old) => Op::write().assert_exists().cmp_xattr(OWNER_XATTR, Cmp::Eq, &old),
         None => Op::write().create(true),
     };
-    match open(local, pool).await?.operate(object, guard.set_xattr(XATTR, new)).await {
+    match open(local, pool).await?.operate(object, guard.set_xattr(OWNER_XATTR, new)).await {
         Ok(_) => Ok(Swap::Stored),
         Err(Errno::ECANCELED | Errno::EEXIST | Errno::ENOENT) => Ok(Swap::Conflict),
         Err(Errno::ENOSPC | Errno::EDQUOT) => Ok(Swap::NoSpace),

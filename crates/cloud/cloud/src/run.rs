@@ -183,6 +183,7 @@ pub async fn serve(
             why = &mut quorum => break Err(why),
             why = &mut superseded => break Err(why),
             _ = tick.tick() => this.tick(),
+            () = tokio::time::sleep_until(this.timer_at()) => this.timer(),
             _ = tls_poll.tick() => this.refresh_tls(),
             never = &mut health => match never {},
             never = &mut secrets => match never {},

@@ -22,11 +22,14 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use types::Utime;
 
 /// A member that has no leader for so long is cut off. An election takes one to two seconds.
 const CUT_OFF: Duration = Duration::from_secs(5);
+
+/// The longest time between two timer events.
+const TIMER_MAX: Duration = Duration::from_secs(1);
 
 /// The parts of a running member.
 pub struct Shell {
@@ -47,6 +50,8 @@ pub struct Shell {
     leader: watch::Sender<Option<String>>,
     /// The last leader that this member knows of is this member.
     led_last: Cell<bool>,
+    started: Instant,
+    last_timer: Cell<Instant>,
 }
 
 impl Shell {
@@ -77,6 +82,8 @@ impl Shell {
             membership,
             leader,
             led_last,
+            started: Instant::now(),
+            last_timer: Cell::new(Instant::now()),
         }
     }
 
@@ -92,11 +99,25 @@ impl Shell {
         }
     }
 
+    /// When [`Shell::timer`] is due.
+    pub fn timer_at(&self) -> Instant {
+        let latest = self.last_timer.get() + TIMER_MAX;
+        let wait = self.requests.raft_group.machine().next_timer(System::now());
+        wait.map_or(latest, |wait| latest.min(Instant::now() + wait))
+    }
+
+    /// Lets the machine do what is due about hosts.
+    pub fn timer(&self) {
+        self.last_timer.set(Instant::now());
+        self.requests.event(CloudEvent::Timer(self.started.elapsed()));
+    }
+
     /// Time passes.
     pub fn tick(&self) {
         let mut random = [0; 32];
         System::random(&mut random);
         self.requests.note_run();
+        self.timer();
         self.requests.event(CloudEvent::Tick(random));
         // Plots have their history before anybody looks.
         self.clusters.all();

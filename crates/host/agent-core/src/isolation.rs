@@ -11,6 +11,7 @@
 //! All of this needs a running agent. One that has restarted has no desired state, but knows the peers of
 //! its predecessor. Times are those of any monotonic clock.
 
+use crate::renewals::Renewals;
 use core::net::IpAddr;
 use host_state::DesiredHostState;
 use std::collections::BTreeSet;
@@ -52,19 +53,25 @@ pub struct Isolation {
     /// From this heartbeat on, each was sent while the one before was recent.
     unbroken_since: Contact,
     last_probe: Option<Duration>,
+    /// The host's record in the storage no longer keeps the cloud from fencing it.
+    has_lost_storage: bool,
     is_cut_off: bool,
     /// The host that is cut off has taken its closed state, whole.
     is_closed: bool,
 }
 
-/// The cloud moves nothing away from a majority of the hosts. Nor is a host cut off that reaches a majority
-/// of the members' machines.
-fn is_isolated(members: &[bool], peers: &[bool]) -> bool {
+/// The cloud moves nothing away from a majority of the hosts, unless one has lost the storage, too. Nor is a
+/// host cut off that reaches a majority of the members' machines.
+fn is_isolated(members: &[bool], peers: &[bool], has_lost_storage: bool) -> bool {
     let answering = |all: &[bool]| all.iter().filter(|answers| **answers).count();
     let reaches_most_members = 2 * answering(members) > members.len();
+    if reaches_most_members || peers.is_empty() {
+        return false;
+    }
+
     // This host counts among the hosts.
     let is_with_most_hosts = 2 * (answering(peers) + 1) > peers.len() + 1;
-    !reaches_most_members && !is_with_most_hosts
+    has_lost_storage || !is_with_most_hosts
 }
 
 /// The other hosts of a desired state, evenly chosen.
@@ -114,9 +121,10 @@ impl Isolation {
             return false;
         }
 
-        // Fenced hosts leave the list, but can return and take over. So the last host left keeps its peers.
+        // Fenced hosts leave the list, but can return and take over. So the last host left keeps its peers,
+        // until the cloud has deleted them.
         let peers = peers_of(desired);
-        if !peers.is_empty() {
+        if !peers.is_empty() || desired.is_only_host {
             self.peers = peers;
         }
 
@@ -144,12 +152,19 @@ impl Isolation {
         contact_ends.max(pause_ends).unwrap_or_default()
     }
 
+    /// Takes the outcome of a renewal. A host that finds itself fenced, and has no cloud to say more, is cut
+    /// off whomever it reaches. The next round of probes closes it.
+    pub fn renewed(&mut self, now: Duration, renewals: &Renewals) {
+        self.has_lost_storage = renewals.has_lost_storage();
+        self.is_cut_off |= renewals.is_fenced() && !self.contact.is_recent(now);
+    }
+
     /// Takes whether each member's machine and each peer has answered. If the host is cut off, it says how
     /// the host must close. The open request for a desired state must then be given up. Each round says so
     /// again, until [`Isolation::closed`] confirms it.
     pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<Closing> {
         self.last_probe = Some(now);
-        self.is_cut_off |= is_isolated(members, peers);
+        self.is_cut_off |= is_isolated(members, peers, self.has_lost_storage);
         if !self.is_cut_off || self.is_closed {
             return None;
         }

@@ -12,7 +12,8 @@
 //! - `disk_copy` moves a disk to another image while its guest runs.
 //! - `supervision` tells a crash from a shutdown, and paces the restarts of a guest that crashes.
 //! - `outgoing` and `incoming` are the two sides of a live migration. They talk through the shells.
-//! - [`Isolation`] says when a host that is cut off closes itself.
+//! - [`Isolation`] says when a host that is cut off closes itself, and [`Renewals`] when it has lost the
+//!   storage.
 
 mod agent;
 mod describe;
@@ -22,6 +23,7 @@ mod isolation;
 mod migration;
 mod next;
 mod outgoing;
+mod renewals;
 mod secrets;
 mod supervision;
 mod transfer;
@@ -30,4 +32,5 @@ pub use agent::Agent;
 pub use describe::{CONSOLE, Storage, domain};
 pub use isolation::{Closing, Contact, Isolation};
 pub use next::{Known, Next, Plugged, next};
+pub use renewals::{RenewalOutcome, Renewals};
 pub use supervision::{RestartTimes, RunRecord};

@@ -1,14 +1,17 @@
 //! [`CephAddresses`]: tells the cloud from where this host's guests reach Ceph, so that it can fence them.
 
 use crate::cloud::Cloud;
+use crate::record::RecordKeeper;
 use anyhow::{Context, ensure};
 use host_state::{DesiredHostState, Server, Storage};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::rc::Rc;
 
 /// The addresses that the cloud has committed.
 pub struct CephAddresses {
     cloud: Cloud,
+    record: Rc<RecordKeeper>,
     /// No guest is real, so none has an address.
     is_fake: bool,
     committed: Option<BTreeSet<IpAddr>>,
@@ -25,19 +28,28 @@ fn source((host, port): &(String, u16)) -> Option<IpAddr> {
 }
 
 impl CephAddresses {
-    pub fn new(cloud: Cloud, is_fake: bool) -> CephAddresses {
-        CephAddresses { cloud, is_fake, committed: None }
+    pub fn new(cloud: Cloud, record: Rc<RecordKeeper>, is_fake: bool) -> CephAddresses {
+        CephAddresses { cloud, record, is_fake, committed: None }
+    }
+
+    /// True if the monitors have seen the host at an address that the cloud lacks.
+    pub fn is_outdated(&self) -> bool {
+        self.record.address().zip(self.committed.as_ref()).is_some_and(|(seen, all)| !all.contains(&seen))
     }
 
     /// Reports what is new. No guest may start before this has succeeded.
     pub async fn report(&mut self, desired: &DesiredHostState) -> anyhow::Result<()> {
+        if let Some(storage) = &desired.storage {
+            self.record.follow(storage).await;
+        }
+
         // A Ceph client keeps the address at which its first monitor has seen it.
         let addresses: BTreeSet<IpAddr> = match &desired.storage {
             _ if self.is_fake => BTreeSet::new(),
             Some(Storage { monitors, .. }) if !monitors.is_empty() => {
                 let others = desired.servers.iter().flat_map(Server::disk_sources).flat_map(|s| s.monitors());
                 let all: BTreeSet<_> = monitors.iter().chain(others).collect();
-                all.into_iter().filter_map(source).collect()
+                all.into_iter().filter_map(source).chain(self.record.address()).collect()
             }
             _ => return Ok(()),
         };

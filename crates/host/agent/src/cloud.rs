@@ -7,12 +7,12 @@
 use crate::state_file::StateFile;
 use crate::superseded::SupersededClouds;
 use crate::trust::Trust;
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
 use futures_util::future::select_ok;
 use host_state::incarnation::{INCARNATION_HEADER, Incarnation};
 use host_state::sync::SyncRequest;
-use host_state::{MEMBERS_HEADER, PostedPassword};
+use host_state::{AgentReport, MEMBERS_HEADER, PostedPassword};
 use http::Client;
 use http_core::Answer;
 use levels::{CloudLevel, Level};
@@ -22,12 +22,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
 
 /// The cloud holds a request for 15 seconds at most, when it has nothing to say.
 const TIMEOUT: Duration = Duration::from_secs(45);
 /// The search for a member that answers outlasts an election.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// A member whose answer to a report takes longer is asked whether it still works.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
+/// It has so long to say so. The kernel of a frozen member would keep the connections open.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The addresses of the cloud.
 #[derive(Debug)]
@@ -77,6 +82,8 @@ pub struct Cloud {
     link: Arc<Mutex<Link>>,
     host: String,
     trust: Arc<Trust>,
+    /// Ends the requests that wait at a member which the agent has left.
+    abandoned: Arc<Notify>,
 }
 
 impl Cloud {
@@ -88,7 +95,8 @@ impl Cloud {
         let superseded = SupersededClouds::load(file.with_file_name("superseded-clouds"));
         let members = StateFile::load(file);
         let link = Link { current: (given[0].clone(), clients.swap_remove(0)), given, members, superseded };
-        Ok(Cloud { link: Arc::new(Mutex::new(link)), host: host.to_owned(), trust: Arc::new(trust) })
+        let link = Arc::new(Mutex::new(link));
+        Ok(Cloud { link, host: host.to_owned(), trust: Arc::new(trust), abandoned: Arc::default() })
     }
 
     /// The CA by which the cloud is known.
@@ -100,30 +108,45 @@ impl Cloud {
         self.link.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Turns from a URL that has failed to the first that answers. Only a member with a majority does.
+    /// Succeeds if a member answers. Only one with a majority does.
+    async fn probe(&self, url: String) -> anyhow::Result<(String, Client)> {
+        let client = Link::client(&url)?;
+        let answer = self.trust.secured(&client).request("GET", "/", &[], Bytes::new()).await?;
+        self.link().sender(&url, &answer)?;
+        match answer.status {
+            // A member refuses plain HTTP when it has switched to TLS meanwhile.
+            200 | 400 => Ok((url, client)),
+            status => bail!("{url} answers {status}"),
+        }
+    }
+
+    /// Leaves the member in use if it is frozen.
+    async fn leave_if_frozen(&self) {
+        let url = self.link().current.0.clone();
+        if timeout(CHECK_TIMEOUT, self.probe(url.clone())).await.is_err() {
+            self.fail_over(&url).await;
+        }
+    }
+
+    /// The storage names its owner, whose predecessors are obeyed no more.
+    pub fn learn_owner(&self, owner: &Incarnation) {
+        self.link().superseded.learn(owner);
+    }
+
+    /// Turns from a URL that has failed to the first that answers.
     async fn fail_over(&self, failed: &str) {
         let urls = self.link().urls();
         if urls == [failed] || self.link().current.0 != failed {
             return;
         }
 
-        let probe = async |url: String| {
-            let client = Link::client(&url)?;
-            let answer = self.trust.secured(&client).request("GET", "/", &[], Bytes::new()).await?;
-            self.link().sender(&url, &answer)?;
-            match answer.status {
-                // A member refuses plain HTTP when it has switched to TLS meanwhile.
-                200 | 400 => Ok((url, client)),
-                status => bail!("{url} answers {status}"),
-            }
-        };
-
-        let probes = urls.into_iter().map(|url| Box::pin(probe(url)));
+        let probes = urls.into_iter().map(|url| Box::pin(self.probe(url)));
         let Ok(Ok((found, _))) = timeout(SEARCH_TIMEOUT, select_ok(probes)).await else { return };
         let mut link = self.link();
         if link.current.0 == failed && found.0 != failed {
             tracing::info!("{failed} has failed; the agent turns to {}", found.0);
             link.current = found;
+            self.abandoned.notify_waiters();
         }
     }
 
@@ -155,10 +178,11 @@ impl Cloud {
         let reads = CloudLevel::NEWEST.to_string();
         let headers = [("content-type", "application/json"), (levels::HEADER, &reads)];
         let (url, client) = self.link().current.clone();
-        let answer = self
-            .trust
-            .request(&client, method, &format!("/agents/{}{path}", self.host), &headers, body)
-            .await;
+        let path = format!("/agents/{}{path}", self.host);
+        let answer = tokio::select! {
+            answer = self.trust.request(&client, method, &path, &headers, body) => answer,
+            () = self.abandoned.notified() => Err(anyhow!("{url} has failed")),
+        };
         let answer = answer.and_then(|answer| Ok((self.link().sender(&url, &answer)?, answer)));
         if !answer.as_ref().is_ok_and(|(_, answer)| answer.status < 500) {
             self.fail_over(&url).await;
@@ -194,6 +218,22 @@ impl Cloud {
 
     pub async fn post(&self, path: &str, body: &Value) -> anyhow::Result<Option<Bytes>> {
         Cloud::body(self.send("POST", path, body.to_string().into()).await?)
+    }
+
+    /// Sends a report or a heartbeat. The host would count as failed long before [`TIMEOUT`].
+    pub async fn report(&self, report: &AgentReport) -> anyhow::Result<Option<Bytes>> {
+        let body = serde_json::to_value(report)?;
+        let watch_member = async {
+            loop {
+                sleep(REPORT_DELAY).await;
+                self.leave_if_frozen().await;
+            }
+        };
+
+        tokio::select! {
+            response = self.post("/told", &body) => response,
+            never = watch_member => never,
+        }
     }
 
     /// As [`Cloud::post`], or `None` from a cloud that does not have this route.
@@ -286,6 +326,44 @@ mod tests {
             at_old_address.set("c,a,b");
             assert_eq!(obeyed(&agent(&old)).await.unwrap(), "\"old\"");
             assert!(obeyed(&agent(&new)).await.is_err());
+        };
+        tokio::task::LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test]
+    async fn a_frozen_member_is_left_with_all_requests_that_wait_there() {
+        let test = async {
+            // Its kernel accepts connections, and nothing reads them.
+            let frozen = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let (_server, working) = member("working", Rc::new(Cell::new("a"))).await;
+            let urls = format!("http://{}/compute,{working}", frozen.local_addr().unwrap());
+
+            let dir = tempfile::tempdir().unwrap();
+            let trust = Trust::open(dir.path(), "h", "secret", false).unwrap();
+            let cloud = Cloud::new(&urls, dir.path().join("members"), "h", trust).unwrap();
+
+            let heartbeat = AgentReport::default();
+            let (report, poll) = tokio::join!(cloud.report(&heartbeat), cloud.get("/state"));
+            assert!(report.unwrap_err().to_string().ends_with("has failed"));
+            assert!(poll.unwrap_err().to_string().ends_with("has failed"));
+            assert_eq!(cloud.report(&heartbeat).await.unwrap().unwrap(), "\"working\"");
+        };
+        tokio::task::LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test]
+    async fn a_cloud_that_the_storage_calls_superseded_is_not_obeyed() {
+        let test = async {
+            let (_server, url) = member("old", Rc::new(Cell::new("a"))).await;
+            let dir = tempfile::tempdir().unwrap();
+            let trust = Trust::open(dir.path(), "h", "secret", false).unwrap();
+            let cloud = Cloud::new(&url, dir.path().join("members"), "h", trust).unwrap();
+
+            cloud.learn_owner(&Incarnation::parse("a").unwrap());
+            assert!(cloud.get("/state").await.is_ok());
+
+            cloud.learn_owner(&Incarnation::parse("b,a").unwrap());
+            assert!(cloud.get("/state").await.unwrap_err().to_string().contains("superseded"));
         };
         tokio::task::LocalSet::new().run_until(test).await;
     }

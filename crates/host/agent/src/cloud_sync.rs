@@ -9,6 +9,7 @@ use crate::isolation::Isolation;
 use crate::networks::{HostNetworks, Wiring};
 use crate::peers::Peers;
 use crate::poll::{Desired, Poll};
+use crate::record::RecordKeeper;
 use agent_core::Closing;
 use anyhow::{Context, anyhow, bail};
 use host_state::cpu::Processor;
@@ -17,6 +18,7 @@ use host_state::source::Credential;
 use host_state::{AgentReport, BalancerReport, DesiredHostState, Facts, ObservedServer, Reply, TpmReport};
 use hostnet::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -50,11 +52,19 @@ pub struct PendingReport {
     pub tpms: BTreeMap<String, Credential>,
     /// As [`AgentReport::balancers`].
     balancers: BTreeMap<String, BalancerReport>,
+    /// As [`AgentReport::has_booted`].
+    has_booted: bool,
+}
+
+impl PendingReport {
+    pub fn new(has_booted: bool) -> PendingReport {
+        PendingReport { has_booted, ..PendingReport::default() }
+    }
 }
 
 /// Adds the reports of balancers to the pending report.
 pub fn balancer_reporter(pending: watch::Sender<PendingReport>) -> Reporter {
-    std::rc::Rc::new(move |id, report| {
+    Rc::new(move |id, report| {
         pending.send_modify(|pending| drop(pending.balancers.insert(id.to_owned(), report)))
     })
 }
@@ -140,7 +150,7 @@ pub async fn listen(
         let desired = desired.context("no desired state came")?;
         let Some(Desired { state: desired_state, has_local_changes }) = desired else {
             // Nothing has changed for a while. What has failed or was removed gets another try.
-            if !is_whole || networks.notice_lost_devices() {
+            if !is_whole || addresses.is_outdated() || networks.notice_lost_devices() {
                 version.clear();
             }
             return Ok(());
@@ -176,6 +186,7 @@ pub async fn report_loop(
     mut facts: Facts,
     peers: Peers,
     isolation: Isolation,
+    record: Rc<RecordKeeper>,
     pending: watch::Sender<PendingReport>,
 ) {
     let mut changes = pending.subscribe();
@@ -225,6 +236,8 @@ pub async fn report_loop(
                 .map(|(server, features)| (server.clone(), features.clone()))
                 .collect(),
             balancers: some_balancers(&pending.borrow(), &mut last_balancer),
+            has_lost_storage: record.has_lost_storage(),
+            has_booted: pending.borrow().has_booted,
         };
 
         // A large report leaves little of the body.
@@ -249,10 +262,7 @@ pub async fn report_loop(
         agent_report.sequence = (agent_report != AgentReport::default()).then(|| sequence.advance());
         is_known = false;
         let sent = Instant::now();
-        let response = cloud
-            .post("/told", &serde_json::to_value(&agent_report)?)
-            .await
-            .context("the report was not delivered")?;
+        let response = cloud.report(&agent_report).await.context("the report was not delivered")?;
         isolation.acknowledged(sent);
 
         if !sequence.acknowledge(&response.unwrap_or_default()) {
@@ -270,6 +280,7 @@ pub async fn report_loop(
                 .retain(|server, features| agent_report.guest_cpus.get(server) != Some(features));
             pending.balancers.retain(|id, report| agent_report.balancers.get(id) != Some(report));
             pending.wired.take_if(|wired| wiring.as_ref() == Some(wired));
+            pending.has_booted = false;
         });
         Ok(())
     })

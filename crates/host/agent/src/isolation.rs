@@ -3,7 +3,7 @@
 
 use crate::cloud::Cloud;
 use crate::state_file::StateFile;
-use agent_core::{Closing, Contact};
+use agent_core::{Closing, Contact, Renewals};
 use futures_util::future::{join, join_all};
 use host_state::DesiredHostState;
 use hostnet::probe;
@@ -83,6 +83,16 @@ impl Isolation {
             tracing::warn!("this host is cut off: its routers and ports are closed until the cloud answers");
         }
         Some(closing)
+    }
+
+    /// See [`agent_core::Isolation::renewed`].
+    pub fn renewed(&self, renewals: &Renewals) {
+        self.core.borrow_mut().renewed(self.began.elapsed(), renewals);
+    }
+
+    /// True while the host is closed, or closes.
+    pub fn is_cut_off(&self) -> bool {
+        self.core.borrow().is_cut_off()
     }
 
     /// The closing that [`Isolation::check`] gave is done. Until then each check gives it again.

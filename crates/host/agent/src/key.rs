@@ -18,12 +18,17 @@ pub fn uuid(tag: &str) -> Uuid {
     uuid::Builder::from_custom_bytes(bytes).into_uuid()
 }
 
-/// Reads the key from the keyring that a `ceph.conf` names. libvirt keeps it in memory only.
-pub fn read(ceph_conf: &Path, tag: &str) -> anyhow::Result<Secret> {
+/// The configuration of the hosts' user.
+pub fn conf(ceph_conf: &Path) -> anyhow::Result<rados::Conf> {
     let conf = rados::Conf::new(USER, "ceph")?;
     conf.read_file(Some(&ceph_conf.display().to_string()))?;
+    Ok(conf)
+}
 
-    let key = conf.key()?.with_context(|| format!("{}: no keyring has {USER}", ceph_conf.display()))?;
+/// Reads the key from the keyring that a `ceph.conf` names. libvirt keeps it in memory only.
+pub fn read(ceph_conf: &Path, tag: &str) -> anyhow::Result<Secret> {
+    let key = conf(ceph_conf)?.key()?;
+    let key = key.with_context(|| format!("{}: no keyring has {USER}", ceph_conf.display()))?;
     let value = Hidden::new(STANDARD.decode(key.to_base64())?);
     Ok(Secret {
         uuid: uuid(tag),

@@ -23,6 +23,7 @@ mod metadata;
 mod networks;
 mod peers;
 mod poll;
+mod record;
 mod run;
 mod run_records;
 mod serial;

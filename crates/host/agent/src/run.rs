@@ -16,6 +16,7 @@ use crate::metadata::MetadataService;
 use crate::networks::HostNetworks;
 use crate::peers::{PeerEvent, Peers, Sockets};
 use crate::poll::Poll;
+use crate::record::RecordKeeper;
 use crate::run_records::{self, RunRecords};
 use crate::tpm::Tpms;
 use crate::trust::Trust;
@@ -317,8 +318,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let libvirt: Option<Address> = (!flags.is_fake).then(|| flags.connect.parse()).transpose()?;
     let sockets = libvirt.as_ref().map(|libvirt| Sockets::new(&flags.tag, libvirt, &flags.libvirt_lib));
     let (peers, mut peer_events) = Peers::new(&flags.tag, folder.clone(), sockets);
-    let pending = watch::Sender::new(PendingReport::default());
     let run_records = RunRecords::load(folder.run_records(), run_records::boot_id());
+    let pending = watch::Sender::new(PendingReport::new(run_records.has_booted()));
     let mut shell = Shell {
         began: Instant::now(),
         agent: Agent::new(storage.clone()).with_records(run_records.servers(), System::random_u64()),
@@ -371,8 +372,11 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     tasks.spawn_local(crate::usage::record(folder.clone(), hypervisor.clone()));
     let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();
-    let addresses = CephAddresses::new(cloud.clone(), flags.is_fake);
     let isolation = Isolation::new(cloud.clone(), folder.peers());
+    let record =
+        RecordKeeper::new(flags.ceph_conf.filter(|_| !flags.is_fake), cloud.clone(), isolation.clone());
+    tasks.spawn_local(record.clone().run());
+    let addresses = CephAddresses::new(cloud.clone(), record.clone(), flags.is_fake);
     tasks.spawn_local(cloud_sync::listen(
         poll,
         networks,
@@ -381,7 +385,14 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         desired_sender,
         pending.clone(),
     ));
-    tasks.spawn_local(cloud_sync::report_loop(cloud.clone(), facts, peers, isolation, pending.clone()));
+    tasks.spawn_local(cloud_sync::report_loop(
+        cloud.clone(),
+        facts,
+        peers,
+        isolation,
+        record.clone(),
+        pending.clone(),
+    ));
     tasks.spawn_local(cloud_sync::answer(cloud, folder, is_legacy));
 
     let mut open = daemon.open()?;
@@ -409,6 +420,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
             },
         }
     }
+
+    record.stop().await;
     tracing::info!("the agent stops; its servers run on");
     Ok(())
 }

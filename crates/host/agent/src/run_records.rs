@@ -13,10 +13,17 @@ struct Content {
     servers: BTreeMap<String, RunRecord>,
 }
 
+impl Content {
+    fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("the records are JSON")
+    }
+}
+
 pub struct RunRecords {
     file: StateFile,
     content: Content,
     text: String,
+    has_booted: bool,
 }
 
 /// Names this boot of the host.
@@ -30,10 +37,16 @@ impl RunRecords {
         let file = StateFile::load(path);
         let saved: Content = serde_json::from_str(file.text()).unwrap_or_default();
         let is_of_this_boot = !boot_id.is_empty() && saved.boot_id == boot_id;
+        let has_booted = !saved.boot_id.is_empty() && saved.boot_id != boot_id;
         let servers = if is_of_this_boot { saved.servers } else { BTreeMap::new() };
 
-        let text = file.text().to_owned();
-        RunRecords { file, content: Content { boot_id, servers }, text }
+        let content = Content { boot_id, servers };
+        RunRecords { file, text: content.to_json(), content, has_booted }
+    }
+
+    /// True if the last agent ran before this boot of the host.
+    pub fn has_booted(&self) -> bool {
+        self.has_booted
     }
 
     pub fn servers(&self) -> BTreeMap<String, RunRecord> {
@@ -51,7 +64,7 @@ impl RunRecords {
             }
 
             self.content.servers = servers;
-            self.text = serde_json::to_string(&self.content).expect("the records are JSON");
+            self.text = self.content.to_json();
         }
 
         self.file.save(&self.text);
@@ -75,5 +88,17 @@ mod tests {
 
         std::fs::write(dir.path().join("guests"), "{\"boot_id\": \"fir").unwrap();
         assert_eq!(load("first").servers(), BTreeMap::new());
+    }
+
+    #[test]
+    fn only_the_first_agent_after_a_boot_reports_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = |boot_id: &str| {
+            let mut records = RunRecords::load(dir.path().join("guests"), boot_id.to_owned());
+            records.save(BTreeMap::new());
+            records.has_booted()
+        };
+
+        assert_eq!(["first", "first", "second", "second"].map(start), [false, false, true, false]);
     }
 }

@@ -10,6 +10,9 @@ use std::collections::BTreeSet;
 
 /// The header with an [`Incarnation`]. A cloud sends it from format level 3 on.
 pub const INCARNATION_HEADER: &str = "loligo-incarnation";
+/// Holds the cloud's owner record in the storage: JSON whose field `owner` is an [`Incarnation`]. A full
+/// cluster still takes an xattr, and deletions must go on there.
+pub const OWNER_XATTR: &[u8] = b"owner";
 
 /// One incarnation of a cloud: from its first start, a restore or a recovery until the next of these.
 ///

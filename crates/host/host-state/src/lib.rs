@@ -17,6 +17,7 @@ pub mod incarnation;
 pub mod metadata;
 pub mod migration;
 pub mod peer;
+pub mod record;
 pub mod restart;
 pub mod sequence;
 pub mod source;
@@ -56,6 +57,9 @@ pub struct DesiredHostState {
     /// The host reports [`ObservedServer::crash`]. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reports_crashes: bool,
+    /// The cloud has no other host, not even a fenced one. From format level 5 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_only_host: bool,
 }
 
 /// The cloud's own cluster. It has the disks that name no other.
@@ -66,6 +70,12 @@ pub struct Storage {
     pub monitors: Vec<(String, u16)>,
     /// The user that opens disks, without `client.`.
     pub user: String,
+    /// The object of this host's [`record`]. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_record: Option<record::RadosObject>,
+    /// The object that names the [`incarnation`] which owns the storage. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner_record: Option<record::RadosObject>,
 }
 
 /// A server as it should be on its host.
@@ -333,6 +343,13 @@ pub struct AgentReport {
     /// The load balancers that have a new report, by their ids.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub balancers: BTreeMap<String, BalancerReport>,
+    /// The storage does not answer the renewals of the host's [`record`]. Each report says so while it lasts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_lost_storage: bool,
+    /// This is the host's first agent since its boot. Reports say so until one is taken. A cloud below format
+    /// level 5 ignores it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_booted: bool,
 }
 
 /// A host.

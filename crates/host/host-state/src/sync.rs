@@ -97,6 +97,9 @@ pub struct Local {
     /// As [`DesiredHostState::reports_crashes`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub reports_crashes: bool,
+    /// As [`DesiredHostState::is_only_host`].
+    #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
+    pub is_only_host: bool,
 }
 
 impl Update {
@@ -156,6 +159,7 @@ impl Update {
             },
             reports_cpus: local.reports_cpus,
             reports_crashes: local.reports_crashes,
+            is_only_host: local.is_only_host,
         })
     }
 }
@@ -201,6 +205,7 @@ mod tests {
                 plan: Plan::default(),
                 reports_cpus: false,
                 reports_crashes: false,
+                is_only_host: false,
             }),
             peers: Part::new(2, has, Vec::new),
             networks: Vec::new(),

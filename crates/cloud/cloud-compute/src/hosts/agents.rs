@@ -4,7 +4,7 @@
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
 //! to the leader, and into the log if they change anything.
 
-use super::scheduler;
+use super::{failure, scheduler};
 use crate::actions::tasks;
 use crate::guests::{crashes, guest};
 use crate::hardware::cpu;
@@ -149,7 +149,7 @@ pub fn heartbeat(ctx: &Ctx<'_>, state: &State) -> Option<Answer> {
 pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut host = host(ctx, state)?;
     let report: AgentReport = body(ctx)?;
-    ctx.local.hosts.record_heartbeat(ctx.now, &host.name);
+    failure::handle_report(ctx, state, &host.name, &report);
 
     let session = || ctx.random_u64();
     if let Some(Err(grant)) = report.sequence.map(|s| ctx.local.hosts.admit(&host.name, s, session)) {

@@ -1,15 +1,17 @@
 //! A host's desired state: whole for agents of release adac8ea, and in parts ([`host_state::sync`]).
 
 use super::agents::{self, body, host};
-use super::logins;
+use super::{fence, logins};
 use crate::hardware::cpu;
 use crate::migration::live_migration;
 use crate::other_services;
 use cloud_network::PlanParts;
 use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
 use cloud_state::feed::{Topic, digest};
-use cloud_state::storage::HOST_USER;
+use cloud_state::members::owner_object;
+use cloud_state::storage::{HOST_USER, Location};
 use cloud_state::{Ctx, Halt, Reply, State};
+use host_state::record::RadosObject;
 use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
 use host_state::{DesiredHostState, Guest, Power, Storage};
 use hostnet_core::Plan;
@@ -40,9 +42,22 @@ fn gone(l: &Leftover) -> host_state::Server {
 }
 
 /// The cloud's own cluster, as this member sees it now.
-fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
+fn storage(ctx: &Ctx<'_>, state: &State, host: &Host) -> Option<Storage> {
     let ceph = ctx.local.ceph.as_ref()?;
-    Some(Storage { fsid: ceph.fsid.clone(), monitors: ceph.monitors.clone(), user: HOST_USER.to_owned() })
+    let object = |at: Location| RadosObject { pool: at.pool.name, name: at.image };
+    let owner = || state.storage().images.pool.locate(owner_object(ctx.local.secrets.first()));
+
+    Some(Storage {
+        fsid: ceph.fsid.clone(),
+        monitors: ceph.monitors.clone(),
+        user: HOST_USER.to_owned(),
+        host_record: fence::record_object(state, host).map(object),
+        owner_record: (state.level() >= CloudLevel::V5).then(owner).map(object),
+    })
+}
+
+fn has_one_host(state: &State) -> bool {
+    state.level() >= CloudLevel::V5 && state.compute.hosts.len() == 1
 }
 
 /// The servers that a host should have, followed by the domains that it should remove.
@@ -96,18 +111,20 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
         plan: other_services::with_queues(state, cloud_network::local_plan(state, host)),
         reports_cpus: state.level() >= CloudLevel::V3,
         reports_crashes: state.level() >= CloudLevel::V5,
+        is_only_host: has_one_host(state),
     }
 }
 
 /// With the host's id, because a host that is removed and added again counts its changes anew.
 fn local_generation(state: &State, host: &Host, parts: &PlanParts<'_>) -> u64 {
-    digest(&("local", &host.uuid, state.level().number(), parts.local_generation()))
+    let name = if has_one_host(state) { "only" } else { "local" };
+    digest(&(name, &host.uuid, state.level().number(), parts.local_generation()))
 }
 
 fn version(ctx: &Ctx<'_>, state: &State, host: &Host, parts: &PlanParts<'_>) -> String {
     format!(
         "{:016x}",
-        digest(&(storage(ctx), local_generation(state, host, parts), parts.remote_generation()))
+        digest(&(storage(ctx, state, host), local_generation(state, host, parts), parts.remote_generation()))
     )
 }
 
@@ -139,7 +156,7 @@ pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
     let has = |generation| request.generations.contains(&generation);
     let update = Update {
         version,
-        storage: storage(ctx),
+        storage: storage(ctx, state, &host),
         local: Part::new(local_generation(state, &host, &parts), &has, || local(state, &host.name, &has)),
         peers: parts.peers(&has),
         networks: parts.networks(&has),
@@ -164,10 +181,11 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
         version,
         servers: servers(state, &host.name).collect(),
         consoles: consoles(state, &host.name),
-        storage: storage(ctx),
+        storage: storage(ctx, state, &host),
         network: Plan { balancers: balancers.into_iter().filter_map(|part| part.content).collect(), ..plan },
         reports_cpus: state.level() >= CloudLevel::V3,
         reports_crashes: state.level() >= CloudLevel::V5,
+        is_only_host: has_one_host(state),
     })
 }
 

@@ -1,4 +1,4 @@
-//! Fencing of hosts: when a [`Fence`] is raised, what follows from it, and when it is lifted.
+//! Fencing of hosts: how a [`Fence`] is raised, what follows from it, and when it is lifted.
 //!
 //! Invariants:
 //! - A server gets a new host only behind a [`Hold`], or when its old host is fenced in each cluster
@@ -14,30 +14,27 @@ use crate::migration::{evacuate, live_migration};
 use crate::other_services;
 use cloud_state::compute::{
     CephAddresses, CephAddressesBy, ClusterFence, DiskJob, Fence, FenceJob, FencePhase as Phase, HoldsBy,
-    Host, Hosts, Leftover, Server, ServersBy, Step, Tables,
+    Host, HostFaultKind, HostProbe, Leftover, ProbeReason, Server, ServersBy, Step, Tables,
 };
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
-use cloud_state::storage::{ClusterId, Location};
-use cloud_state::{Ctx, HostFailure, Reply, State, Timestamp};
+use cloud_state::members::Member;
+use cloud_state::storage::{Account, ClusterId, HOST_USER, Location};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use core::net::IpAddr;
+use host_state::Power;
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::Utime;
 
 /// Stands before a host's name in the key of its job. That for another cluster has `/FSID` behind it.
 const JOB_PREFIX: &str = "fence/";
-/// Two heartbeats are missing. A host has as long to destroy a copy before an evacuation fences it.
-const LATE: Duration = Duration::from_secs(10);
-/// The probe begins so long before the timeout ends.
-const PROBE_LEAD: Duration = Duration::from_secs(8);
 /// A host's kernel goes on sending a killed guest's last writes, at up to 120 s between two tries.
 const DRAIN: Duration = Duration::from_secs(130);
-/// An idle host that is down for so long is no part of a failure that begins now.
-const LONG_DOWN: Duration = Duration::from_secs(600);
 const ADDRESSES_MAX: usize = 64;
+/// The watches of so many disks stand for those of all.
+const PROBED_DISKS_MAX: usize = 64;
 
 /// `POST /agents/{host}/ceph-addresses`. The agent starts no guest before it has the response.
 pub fn report_addresses(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -72,19 +69,12 @@ pub fn report_addresses(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(Answer::empty(204))
 }
 
-fn has_servers(all: &Tables, host: &str) -> bool {
+pub fn has_servers(all: &Tables, host: &str) -> bool {
     all.servers.totals(ServersBy::Host(host)).count > 0
 }
 
 fn has_leftovers(all: &Tables, host: &str) -> bool {
     all.leftovers.starting(&format!("{host}/")).next().is_some()
-}
-
-/// True if a host's fence would bring a server, router or balancer back. Else it could only harm.
-fn is_worthwhile(state: &State, host: &str) -> bool {
-    state.compute.has_live_migrations(host)
-        || cloud_network::can_fail_over(state, host)
-        || evacuate::can_restart_any(state, host)
 }
 
 /// A host's addresses, if no other host's guests use them.
@@ -101,90 +91,18 @@ fn own_addresses(all: &Tables, host: &str) -> Result<BTreeSet<IpAddr>, String> {
     Ok(row.addresses.clone())
 }
 
-/// The hosts that have had an agent, as one pass over them finds them.
-pub struct Census {
-    total: usize,
-    /// Those that have missed two heartbeats.
-    pub late: Vec<Host>,
-}
-
-impl Census {
-    pub fn take(all: &Tables, hosts: &Hosts, now: Utime) -> Census {
-        let mut census = Census { total: 0, late: Vec::new() };
-        for host in all.hosts.iter().filter(|h| h.up || h.facts.is_some()) {
-            census.total += 1;
-            census.late.extend((hosts.silence(now, &host.name) >= LATE).then(|| host.clone()));
-        }
-        census
-    }
-
-    /// Hosts that fall silent together point to the network, or to this member. Fenced ones do not count.
-    fn are_most_silent(&self, all: &Tables, now: Timestamp) -> bool {
-        let is_retired = |h: &&Host| !h.up && now.since(h.since) > LONG_DOWN && !has_servers(all, &h.name);
-        let unfenced = self.late.iter().filter(|h| !all.is_fencing(&h.name));
-        let (retired, silent): (Vec<_>, Vec<_>) = unfenced.partition(is_retired);
-        let fenced = all.fences.iter().filter(|fence| fence.phase >= Phase::Raising).count();
-        let silent = silent.iter().filter(|h| !h.forced_down).count();
-        2 * silent > self.total.saturating_sub(fenced + retired.len())
-    }
-}
-
-/// The leader calls this at each tick.
-pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFailure, now: Utime) {
-    if state.level() < CloudLevel::V2 {
-        return;
-    }
-
-    // When the hosts come back one by one, the last ones get their full time.
-    let calm = hosts.since_outage(now, census.are_most_silent(&state.compute, now.into()));
-    let silence =
-        |host: &str| if options.enabled { hosts.silence(now, host).min(calm) } else { Duration::ZERO };
-    let is_late = |host: &str| silence(host) + PROBE_LEAD >= options.timeout;
-
-    let all = &state.compute;
-    let concerned: BTreeSet<&String> = (census.late.iter().map(|host| &host.name))
-        .chain(all.fences.iter().map(|fence| &fence.host))
-        .chain(all.holds.iter().map(|hold| &hold.source))
-        .collect();
-    for host in concerned.into_iter().filter_map(|name| all.hosts.get(name)).cloned().collect::<Vec<_>>() {
-        let name = host.name.as_str();
-        let at = Timestamp::from(now);
-        let has_failed = silence(name) >= options.timeout;
-        match state.compute.fences.get(name).cloned() {
-            Some(mut fence) if fence.phase >= Phase::Raising => {
-                fence.restarts =
-                    options.enabled && (fence.restarts || has_failed && fence.addresses.is_some());
-                let is_back = hosts.has_heartbeat_within(now, name, LATE) && !host.forced_down;
-                follow(state, fence, is_back, at);
-            }
-            _ if is_overdue(&state.compute, &host, at) => request(state, &host, at),
-            _ if !is_late(name) || !is_worthwhile(state, name) => drop(state.compute.fences.remove(name)),
-            Some(fence) if fence.phase == Phase::Unreachable && has_failed => {
-                raise(state, Fence { restarts: true, ..fence }, at);
-            }
-            _ => suspect(state, name, at),
-        }
-    }
-}
-
-/// True when the host's agent has had its time to make a fence needless.
-fn is_overdue(all: &Tables, host: &Host, now: Timestamp) -> bool {
-    !host.up && all.is_fence_awaited(&host.name)
-        || all.holds.by(HoldsBy::Source(&host.name)).any(|hold| now.since(hold.since) >= LATE)
-}
-
 fn save(state: &mut State, fence: Fence) {
     if state.compute.fences.get(&fence.host) != Some(&fence) {
         state.compute.fences.put(fence);
     }
 }
 
-fn enter(state: &mut State, fence: Fence, phase: Phase, now: Timestamp) {
+pub fn enter(state: &mut State, fence: Fence, phase: Phase, now: Timestamp) {
     save(state, Fence { phase, since: now, last_error: None, ..fence });
 }
 
 /// Has a host probed, unless that is in progress or done.
-fn suspect(state: &mut State, host: &str, now: Timestamp) {
+pub fn suspect(state: &mut State, host: &str, now: Timestamp) {
     let own = own_addresses(&state.compute, host);
     let addresses = own.clone().ok();
     let error = own.err();
@@ -214,7 +132,7 @@ pub fn request(state: &mut State, host: &Host, now: Timestamp) {
     }
 }
 
-fn raise(state: &mut State, fence: Fence, now: Timestamp) {
+pub fn raise(state: &mut State, fence: Fence, now: Timestamp) {
     if let Some(host) = state.compute.hosts.get(&fence.host).filter(|host| host.up).cloned() {
         state.compute.hosts.put(Host { up: false, since: now, ..host });
     }
@@ -275,21 +193,55 @@ fn release(state: &mut State, host: &str, now: Timestamp) {
     }
 }
 
-/// Takes a fence that can no longer be called off a step further.
-fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) {
+/// Takes a fence that can no longer be called off a step further. Gives the time that it must still drain.
+pub fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) -> Duration {
     let host = fence.host.clone();
     if fence.restarts && fence.phase >= Phase::Raised {
         evacuate::restart_all(state, &host, now);
     }
 
     let is_clean = is_back && !has_leftovers(&state.compute, &host);
-    let is_drained =
-        fence.addresses.as_ref().is_none_or(BTreeSet::is_empty) || now.since(fence.since) >= DRAIN;
+    let has_addresses = fence.addresses.as_ref().is_some_and(|addresses| !addresses.is_empty());
+    let drain = if has_addresses { DRAIN } else { Duration::ZERO };
+    let left = drain.saturating_sub(now.since(fence.since));
     match fence.phase {
         Phase::Raised if is_clean => enter(state, fence, Phase::Draining, now),
-        Phase::Draining if is_clean && is_drained => enter(state, fence, Phase::Lifting, now),
+        Phase::Draining if is_clean && left.is_zero() => enter(state, fence, Phase::Lifting, now),
         _ => save(state, fence),
     }
+
+    left
+}
+
+/// The object of a host's record. An only host needs none. Nor is there one if the hosts' own key may not write
+/// the pool of disks.
+pub fn record_object(state: &State, host: &Host) -> Option<Location> {
+    let pool = &state.storage().disks.pool;
+    let is_needed = state.level() >= CloudLevel::V5 && state.compute.hosts.len() > 1;
+    let is_writable = pool.account == Account::own(HOST_USER);
+    (is_needed && is_writable).then(|| pool.locate(format!("host.{}", host.uuid)))
+}
+
+fn probe(state: &State, host: &str, addresses: BTreeSet<IpAddr>) -> HostProbe {
+    let all = &state.compute;
+    let reason = if all.is_fence_awaited(host) {
+        let is_here =
+            |member: &Member| addresses.contains(&member.api.ip()) || addresses.contains(&member.peer.ip());
+        ProbeReason::Evacuation { has_member: state.members.members.iter().any(is_here) }
+    } else if all.host_fault(host) == Some(HostFaultKind::NoStorage) {
+        ProbeReason::NoStorage
+    } else {
+        ProbeReason::Silence
+    };
+
+    let runs =
+        |s: &Server| s.host.as_deref() == Some(host) && matches!(s.power, Power::Running | Power::Paused);
+    let is_held = |s: &Server| all.holds.get(&s.id).is_some_and(|hold| hold.source == host);
+    let images = servers(all, host).filter(|s| runs(s) || is_held(s)).flat_map(|s| tasks::images(state, s));
+    let disks = images.map(|(image, _)| image).take(PROBED_DISKS_MAX).collect();
+
+    let record = all.hosts.get(host).and_then(|host| record_object(state, host));
+    HostProbe { reason, addresses, record, disks }
 }
 
 /// The job of a fence for one cluster.
@@ -306,13 +258,7 @@ fn fence_job(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<JobSpe
     };
 
     let spec = match (phase, fence.addresses.clone()) {
-        (Phase::Suspected, Some(addresses)) => {
-            let is_members = |ip: IpAddr| addresses.contains(&ip);
-            let has_member =
-                state.members.members.iter().any(|m| is_members(m.api.ip()) || is_members(m.peer.ip()));
-            let spare_if_alive = has_member || !state.compute.is_fence_awaited(&fence.host);
-            FenceJob::Probe { addresses, spare_if_alive }
-        }
+        (Phase::Suspected, Some(addresses)) => FenceJob::Probe(probe(state, &fence.host, addresses)),
         (Phase::Raising, Some(addresses)) => FenceJob::Raise(cluster.clone(), addresses),
         (Phase::Raising, None) => {
             return Some(JobSpec::Disks(DiskJob::Fence(disks(state, &fence.host, cluster))));

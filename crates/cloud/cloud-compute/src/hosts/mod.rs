@@ -1,7 +1,7 @@
 //! Compute hosts.
 //!
 //! - `desired`: what a host should have. `agents`: what it reports. `logins`: its iSCSI logins.
-//! - `fence`: what happens to a host that fails.
+//! - `failure`: when a host counts as failed. `fence`: what happens to it then.
 //! - `hypervisors`, `aggregates`: hosts as administrators see and group them.
 //! - `scheduler`: the host for a server. `aggregate_specs`: which aggregates a flavor asks for.
 
@@ -9,6 +9,7 @@ pub mod agents;
 pub mod aggregate_specs;
 pub mod aggregates;
 pub mod desired;
+pub mod failure;
 pub mod fence;
 pub mod hypervisors;
 pub mod logins;

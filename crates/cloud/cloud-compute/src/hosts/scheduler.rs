@@ -199,7 +199,9 @@ pub fn select_host(all: &Tables, spec: &RequestSpec, turn: u64) -> Result<String
             continue;
         }
 
-        candidates.push((weight(spec, host, &capacity, &used), host));
+        // A host with a fault is only the last choice: when the whole storage is down, all hosts have one.
+        let is_sound = all.host_fault(&host.name).is_none();
+        candidates.push(((is_sound, weight(spec, host, &capacity, &used)), host));
         if candidates.len() >= ENOUGH {
             break;
         }

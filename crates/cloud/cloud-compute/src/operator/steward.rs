@@ -7,7 +7,7 @@ use cloud_api::Success;
 use cloud_api::compute::operator::{
     BackupRights, Frozen, Health, HealthCheck, Inventory, InventoryDisk, InventoryItem, ServerKey,
 };
-use cloud_state::compute::{Server, ServersBy, VmState};
+use cloud_state::compute::{HostFaultKind, Server, ServersBy, VmState};
 use cloud_state::storage::{self, Location};
 use cloud_state::volume::{CopyStatus, SnapshotsBy, Status, Volume};
 use cloud_state::{Ctx, Halt, State, image};
@@ -77,7 +77,11 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
 
     let hosts = state.compute.hosts.iter().filter(|host| host.enabled && host.facts.is_some());
     let down = hosts.filter(|host| !host.is_up() || state.compute.fences.get(&host.name).is_some());
-    let down = down.map(|host| check("CLOUD_HOST_DOWN", format!("{} (compute host) is down", host.name)));
+    let down = down.map(|host| {
+        let has_lost_storage = state.compute.host_fault(&host.name) == Some(HostFaultKind::NoStorage);
+        let cause = if has_lost_storage { ": it does not reach the storage" } else { "" };
+        check("CLOUD_HOST_DOWN", format!("{} (compute host) is down{cause}", host.name))
+    });
     let backends = ctx.local.backends.iter().filter_map(|(name, health)| match health {
         storage::Health::Down(why) if state.storage().backends.get(name)?.disabled.is_none() => {
             Some(check("CLOUD_BACKEND_DOWN", format!("{name} (backend) is down: {why}")))

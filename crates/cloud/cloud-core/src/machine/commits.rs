@@ -84,6 +84,7 @@ impl Cloud {
     pub(super) fn committed(&mut self, now: Utime, p: &Proposal, out: &mut Out) {
         let before = (self.quorum.leads && audit::has_events(&p.batch)).then(|| self.state.clone());
         self.apply(&p.batch);
+        self.record_host_faults(now, &p.batch);
 
         let events = before.map(|before| audit::events(now, &p.batch, &before, &self.state));
         out.extend(events.into_iter().flatten().map(|line| Effect::Own(CloudEffect::Audit(line))));

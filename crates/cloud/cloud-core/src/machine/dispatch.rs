@@ -231,6 +231,7 @@ impl Cloud {
 
         if let Run::Report(unchanged, _) = run
             && self.quorum.leads
+            && !self.may_have_fault(ctx.param("host"))
             && let Some(answer) = unchanged(&ctx, &self.next)
         {
             return Ok(Outcome::Answer(complete(conditions::check(&ctx, service, &self.next, answer)?)));

@@ -9,6 +9,7 @@
 
 mod commits;
 mod dispatch;
+mod hosts;
 
 use crate::jobs::{self, JobTransition, Jobs};
 use crate::limits::RateLimiter;
@@ -69,6 +70,9 @@ pub enum CloudEvent {
     Directory(String, Option<String>),
     /// Time passes; with random bytes. Needed every few seconds.
     Tick([u8; 32]),
+    /// The time of [`Cloud::next_timer`] is over; with the time by a monotonic clock. One also comes before
+    /// each tick.
+    Timer(Duration),
     /// As [`CloudEffect::Resume`] has asked.
     Resume,
     /// This member has had no leader for long. Requests that wait for one are refused, and never run.
@@ -134,6 +138,8 @@ pub struct Cloud {
     /// Since the services were last asked for their jobs.
     changes: Changes,
     quorum: QuorumInfo,
+    /// Until then, by the timer's clock, this member stays out of the quorum.
+    resigned_until: Option<Duration>,
     readable: bool,
     commits: u64,
 }
@@ -176,6 +182,7 @@ impl Cloud {
             jobs: Jobs::default(),
             changes: Changes::default(),
             quorum: QuorumInfo::default(),
+            resigned_until: None,
             readable: false,
             commits: 0,
         }
@@ -215,6 +222,7 @@ impl Cloud {
     fn install(&mut self, state: State) {
         (self.local.generations, self.local.plans) = (state.generations(None), Default::default());
         (self.next, self.state, self.proposed) = (state.clone(), state, None);
+        self.local.hosts.forget_faults();
         self.commits += 1;
         self.changes.is_all = true;
         self.waiters.wake_all();
@@ -412,6 +420,9 @@ impl Cloud {
         if let Some(job) = self.jobs.done(now, number, outcome) {
             // (Each knows its own jobs.)
             service::SERVICES.iter().for_each(|s| (s.finished)(&mut self.next, now, &job, outcome));
+            if matches!(job.spec, jobs::JobSpec::Fence(_)) {
+                self.local.hosts.check_at(now);
+            }
             self.changes.ended_jobs.insert(job.key);
         }
     }
@@ -549,6 +560,7 @@ impl Machine for Cloud {
             }
             Event::Own(CloudEvent::Resume) => self.run_woken(now, &mut out),
             Event::Own(CloudEvent::Tick(random)) => self.tick(now, random, &mut out),
+            Event::Own(CloudEvent::Timer(steady)) => self.timer(now, steady, &mut out),
             Event::Own(CloudEvent::CutOff) => {
                 while let Some(in_flight) = self.deferred.pop() {
                     self.busy(&in_flight, &mut out);
@@ -615,6 +627,7 @@ impl Machine for Cloud {
         }
 
         if self.quorum.leads && self.can_serve() {
+            self.local.hosts.lead(now);
             compute::follow_guests(&mut self.next, &self.local.hosts, now);
         }
 

@@ -11,7 +11,7 @@ mod commands;
 pub mod ownership;
 pub(crate) mod secret;
 
-pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId, Replacement};
+pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId, Replacement, owner_object};
 pub use cloud_state::secrets::{Secrets, Stage};
 pub(crate) use commands::SERVICE;
 pub use commands::{Command, Response};

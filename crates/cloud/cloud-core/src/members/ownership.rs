@@ -10,16 +10,8 @@
 //! So each client of a former incarnation is blocklisted, or is never used.
 
 use cloud_state::members::{Incarnation, JobClient};
-use cloud_state::vault::mac;
 use core::fmt;
-use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
-
-/// The name of the record's object in the pool of images. Only copies of one cloud have the same.
-pub fn object_name(secret: &[u8; 32]) -> String {
-    let digits = HEXLOWER.encode(&mac(secret, &[b"owner record"])[..8]);
-    format!("loligo_cloud.{digits}")
-}
 
 /// The owner of a cloud's storage.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -101,6 +93,7 @@ impl OwnerRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use cloud_state::members::owner_object;
 
     fn incarnation(id: u64, former: &[u64]) -> Incarnation {
         Incarnation { id, former: former.iter().copied().collect() }
@@ -168,6 +161,6 @@ mod tests {
         record.add_client(&client("a", None, "192.0.2.1:0/7"));
         let text = r#"{"owner":{"id":2,"former":[1]},"claimed_by":"x","clients":[{"member":"a","user":"client.cinder","address":"192.0.2.1:0/7"}],"stale":[]}"#;
         assert_eq!(serde_json::to_string(&record).unwrap(), text);
-        assert_ne!(object_name(&[1; 32]), object_name(&[2; 32]));
+        assert_ne!(owner_object(&[1; 32]), owner_object(&[2; 32]));
     }
 }

@@ -1,5 +1,6 @@
 //! [`Fence`]: keeps a failed host's guests from their disks, so that their servers can start elsewhere.
 
+use super::host_probe::HostProbe;
 use super::migration::MigrationsBy;
 use crate::index::{Entries, IndexKey};
 use crate::storage::ClusterId;
@@ -41,9 +42,9 @@ impl IndexKey<CephAddresses> for CephAddressesBy {}
 types::string_enum! {
     /// The phases of a [`Fence`], in their order. The first two can be called off; the others cannot.
     FencePhase {
-        /// The leader probes the host's machine.
+        /// The leader seeks signs of life.
         Suspected = "suspected",
-        /// It did not answer.
+        /// It has found none.
         Unreachable = "unreachable",
         /// The blocklist may have it.
         Raising = "raising",
@@ -124,9 +125,9 @@ impl IndexKey<Hold> for HoldsBy<'_> {}
 /// Work in Ceph for a [`Fence`]. Each job can run twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FenceJob {
-    /// Succeeds if the addresses can be blocklisted. It fails for good if their machine lives and must be
-    /// spared: with `spare_if_alive`, or because OSDs or the leader have one of them.
-    Probe { addresses: BTreeSet<IpAddr>, spare_if_alive: bool },
+    /// Succeeds if the host has failed, and its addresses can be blocklisted. It fails for good if the host
+    /// must be spared: by [`HostProbe::objection`], or because the leader or Ceph's OSDs have one of them.
+    Probe(HostProbe),
     /// The addresses are blocklisted in a cluster, and its OSDs know it.
     Raise(ClusterId, BTreeSet<IpAddr>),
     /// They are not.
@@ -137,7 +138,7 @@ impl FenceJob {
     /// The FSID of its cluster, unless that is the cloud's own.
     pub fn cluster(&self) -> Option<&String> {
         match self {
-            FenceJob::Probe { .. } => None,
+            FenceJob::Probe(_) => None,
             FenceJob::Raise(cluster, _) | FenceJob::Lift(cluster, _) => cluster.as_ref(),
         }
     }

@@ -16,6 +16,12 @@ use types::Utime;
 
 /// A host without a heartbeat for so long is down.
 pub const SILENCE: Duration = Duration::from_secs(60);
+/// A heartbeat is overdue after so long: its interval, and 2 s for its way.
+pub const SUSPICION: Duration = Duration::from_secs(7);
+/// Hosts that report a boot within so long of each other have booted together.
+const BOOT_WINDOW: Duration = Duration::from_secs(20);
+/// A wall clock that differs from the monotonic one by more has been set, or has stood still.
+const CLOCK_ERROR_MAX: Duration = Duration::from_secs(1);
 /// A leader whose clock stood still for longer than this was none.
 const GAP: Duration = Duration::from_secs(20);
 /// A host has so long to answer a question.
@@ -42,6 +48,24 @@ pub enum QueryStatus {
     NoAnswer,
 }
 
+/// A time in which most hosts have the same fault.
+#[derive(Debug, Default)]
+pub struct Outage {
+    is_ongoing: Cell<bool>,
+    ended: Cell<Utime>,
+}
+
+impl Outage {
+    /// Notes whether there is one, and gives the time since the last one was seen to be over.
+    pub fn update(&self, now: Utime, is_ongoing: bool) -> Duration {
+        let was_ongoing = self.is_ongoing.replace(is_ongoing);
+        if was_ongoing || is_ongoing || self.ended.get() > now {
+            self.ended.set(now);
+        }
+        now.since(self.ended.get())
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Hosts {
     last_heartbeat: RefCell<BTreeMap<String, Utime>>,
@@ -49,8 +73,18 @@ pub struct Hosts {
     last_refusal: RefCell<BTreeMap<String, Utime>>,
     /// When this leader's silences begin for hosts that it has not heard.
     began: Cell<Option<Utime>>,
-    /// When most hosts were last silent.
-    outage: Cell<Utime>,
+    /// When this member saw the commit that calls a host silent, as leader or not.
+    silent_since: RefCell<BTreeMap<String, Utime>>,
+    /// When hosts have reported their boots.
+    boots: RefCell<BTreeMap<String, Utime>>,
+    /// Most hosts are silent.
+    pub network_outage: Outage,
+    /// Most hosts have lost the storage.
+    pub storage_outage: Outage,
+    /// When the leader must look at the hosts again.
+    next_check: Cell<Utime>,
+    /// One moment by the wall clock and by the monotonic one.
+    clocks: Cell<Option<(Utime, Duration)>>,
     /// The last report that was taken of each host.
     reports: RefCell<BTreeMap<String, Sequence>>,
     ticked: Cell<Utime>,
@@ -71,6 +105,61 @@ impl Hosts {
     /// A host has spoken.
     pub fn record_heartbeat(&self, now: Utime, host: &str) {
         self.last_heartbeat.borrow_mut().insert(host.to_owned(), now);
+    }
+
+    /// A host says that it has booted.
+    pub fn record_boot(&self, now: Utime, host: &str) {
+        self.boots.borrow_mut().insert(host.to_owned(), now);
+        self.check_at(now);
+    }
+
+    /// When a host has reported its boot, if that was lately.
+    pub fn recent_boot(&self, now: Utime, host: &str) -> Option<Utime> {
+        self.boots.borrow().get(host).copied().filter(|at| now.since(*at) < BOOT_WINDOW)
+    }
+
+    /// A commit has changed a host's [`super::HostFault`].
+    pub fn record_fault(&self, now: Utime, host: &str, is_silent: bool) {
+        let mut all = self.silent_since.borrow_mut();
+        if is_silent {
+            all.insert(host.to_owned(), now);
+        } else {
+            all.remove(host);
+        }
+    }
+
+    /// This member has missed commits, which may have ended a silence and begun another.
+    pub fn forget_faults(&self) {
+        self.silent_since.borrow_mut().clear();
+    }
+
+    /// Something is due at this time.
+    pub fn check_at(&self, at: Utime) {
+        self.next_check.set(self.next_check.get().min(at));
+    }
+
+    /// The time until something is due.
+    pub fn until_check(&self, now: Utime) -> Duration {
+        self.next_check.get().since(now)
+    }
+
+    /// Compares the wall clock with a monotonic one. A step must not pass for silence, so all silences begin
+    /// anew after one.
+    pub fn check_clock(&self, now: Utime, steady: Duration) {
+        if let Some((wall_then, steady_then)) = self.clocks.get() {
+            let expected = wall_then + steady.saturating_sub(steady_then);
+            if now.since(expected).max(expected.since(now)) <= CLOCK_ERROR_MAX {
+                return;
+            }
+
+            self.last_heartbeat.borrow_mut().clear();
+            self.boots.borrow_mut().clear();
+            self.forget_faults();
+            self.began.set(None);
+            self.check_at(now);
+        }
+
+        self.clocks.set(Some((now, steady)));
     }
 
     /// A request for a host that the cloud has, but with another secret.
@@ -103,14 +192,30 @@ impl Hosts {
         Ok(())
     }
 
-    /// Another member may have heard the hosts meanwhile: each gets its full time again, and a new session.
+    /// Another member may have heard the hosts meanwhile: each gets a new session, and its full time again
+    /// unless a commit calls it silent.
     pub fn restart_timeouts(&self) {
         self.reports.borrow_mut().clear();
         self.began.set(None);
     }
 
-    /// Time passes, for the leader.
+    /// This member leads, and no other can acknowledge a heartbeat any more.
+    pub fn lead(&self, now: Utime) {
+        if self.began.get().is_none() {
+            self.began.set(Some(now));
+            self.ticked.set(now);
+            self.check_at(now);
+        }
+    }
+
+    /// For how long this leader has listened.
+    pub fn listening_time(&self, now: Utime) -> Duration {
+        now.since(self.began.get().unwrap_or(now))
+    }
+
+    /// The leader looks at the hosts. It names all that will be due anew.
     pub fn tick(&self, now: Utime) {
+        self.next_check.set(now + SUSPICION);
         if now.since(self.ticked.replace(now)) > GAP || self.began.get().is_none() {
             self.began.set(Some(now));
         }
@@ -121,12 +226,15 @@ impl Hosts {
         overdue.for_each(|(id, _)| self.publish(Topic::Reply(*id)));
     }
 
-    /// For how long a host has not spoken, in this leader's time.
+    /// For how long no leader has acknowledged a heartbeat of a host, at least.
     pub fn silence(&self, now: Utime, host: &str) -> Duration {
         let began = self.began.get().unwrap_or(now);
-        now.since(
-            self.last_heartbeat.borrow().get(host).map_or(began, |last_heartbeat| began.max(*last_heartbeat)),
-        )
+        if let Some(heard) = self.last_heartbeat.borrow().get(host).filter(|heard| **heard >= began) {
+            return now.since(*heard);
+        }
+
+        let committed = self.silent_since.borrow().get(host).map(|since| SUSPICION + now.since(*since));
+        now.since(began).max(committed.unwrap_or_default())
     }
 
     /// True for a host that should have spoken.
@@ -137,14 +245,6 @@ impl Hosts {
     /// True if a host has really spoken within this time.
     pub fn has_heartbeat_within(&self, now: Utime, host: &str, time: Duration) -> bool {
         self.last_heartbeat.borrow().get(host).is_some_and(|last_heartbeat| now.since(*last_heartbeat) < time)
-    }
-
-    /// Notes whether most hosts are silent, and gives the time since they last were.
-    pub fn since_outage(&self, now: Utime, is_outage: bool) -> Duration {
-        if is_outage {
-            self.outage.set(now);
-        }
-        now.since(self.outage.get())
     }
 
     /// Asks a host something. Asked again under the same number, this gives the answer.
@@ -220,5 +320,37 @@ mod tests {
         // Another member led for a while, and heard the hosts.
         h.tick(at(400));
         assert!(!h.is_silent(at(400), "a"));
+    }
+
+    #[test]
+    fn a_new_leader_keeps_only_a_silence_that_was_committed() {
+        let hosts = Hosts::default();
+        let at = Utime::from_secs;
+        hosts.record_fault(at(100), "silent", true);
+        hosts.record_fault(at(100), "back", true);
+        hosts.record_fault(at(101), "back", false);
+        hosts.lead(at(103));
+
+        let seconds = |host| hosts.silence(at(105), host).as_secs();
+        assert_eq!(["silent", "back", "other"].map(seconds), [12, 2, 2]);
+
+        hosts.record_heartbeat(at(104), "silent");
+        assert_eq!(seconds("silent"), 1);
+    }
+
+    #[test]
+    fn a_step_of_the_wall_clock_is_no_silence() {
+        let hosts = Hosts::default();
+        let at = Utime::from_secs;
+        let silence_at = |wall, steady| {
+            hosts.check_clock(at(wall), Duration::from_secs(steady));
+            hosts.lead(at(wall));
+            hosts.silence(at(wall), "a").as_secs()
+        };
+
+        hosts.record_heartbeat(at(100), "a");
+        assert_eq!([silence_at(100, 0), silence_at(106, 6)], [0, 6]);
+        assert_eq!([silence_at(116, 7), silence_at(119, 10)], [0, 3]);
+        assert_eq!([silence_at(50, 11), silence_at(54, 15)], [0, 4]);
     }
 }

@@ -6,9 +6,11 @@
 use super::{At, Fail, id};
 use rados_core::fence::{self, DAEMON_TERM, GUEST_TERM, entry_name};
 use rados_core::{Host, Pool};
+use rbd_core::notify::News;
 use rbd_core::{header, names};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 use types::{EntityName, Errno, OsdMap};
 
 /// Blocklists all other clients of an image. The image's next writer breaks their lock.
@@ -64,6 +66,31 @@ pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fai
         Some(watcher) => Err(Fail::later(format!("{} still has {name} open", entry_name(&watcher.addr)))),
         None => Ok(()),
     }
+}
+
+/// True if a client at one of these addresses watches an image. With a time it must also answer a notify.
+pub async fn client_lives<R: Host>(
+    pool: &Pool<R>,
+    name: &str,
+    addresses: &BTreeSet<IpAddr>,
+    notify: Option<Duration>,
+) -> Result<bool, Errno> {
+    let header = names::header(&id(pool, name).await?.ok_or(Errno::ENOENT)?);
+    let mut watchers = pool.watchers(header.clone()).await?;
+    watchers.retain(|watcher| watcher.addr.sock.is_some_and(|sock| addresses.contains(&sock.ip())));
+
+    let Some(time) = notify.filter(|_| !watchers.is_empty()) else { return Ok(!watchers.is_empty()) };
+
+    // Each librbd answers this one, and only reads the header again.
+    let (result, replies) = pool.notify(header, News::HeaderUpdated.write(), time).await;
+    if let Err(errno) = result
+        && replies.missing.is_empty()
+    {
+        return Err(errno);
+    }
+
+    let has_replied = |id: &u64| watchers.iter().any(|watcher| watcher.name == EntityName::client(*id));
+    Ok(replies.replies.keys().any(|(global_id, _)| has_replied(global_id)))
 }
 
 async fn clients<R: Host>(pool: &Pool<R>, id: &str) -> Result<BTreeSet<String>, Errno> {

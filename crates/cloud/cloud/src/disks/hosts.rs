@@ -3,14 +3,13 @@
 use super::Fail;
 use bytes::Bytes;
 use futures_util::future::join_all;
-use hostnet::probe;
 use rados::Local;
 use rados_core::fence::{self, FenceError};
 use rados_core::{Pool, Rados, monitors};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
-use types::{AddrVec, Errno, ObjectLocator};
+use types::{AddrVec, Errno, ObjectLocator, OsdId};
 
 /// A fence ends when it is lifted, so its entries outlast any host.
 const EXPIRY: Duration = Duration::from_secs(10 * 365 * 86_400);
@@ -50,42 +49,51 @@ fn check_not_leader(rados: &Local, addresses: &BTreeSet<IpAddr>) -> Result<(), F
     }
 }
 
-/// The same for an OSD that is not marked down within some seconds.
-async fn check_no_osd(rados: &Local, addresses: &BTreeSet<IpAddr>, seconds: u32) -> Result<(), Fail> {
-    for waited in 0.. {
-        rados.await_map(None).await;
-        let map = rados.map();
-        let mut up = map.osds().filter(|osd| map.is_up(*osd));
-        let Some((osd, address)) = up.find_map(|osd| Some((osd, among(addresses, map.addrs(osd)?)?))) else {
-            break;
-        };
-        if waited >= seconds {
-            return Err(Fail::never(format!(
-                "it shares the address {address} with osd.{}, which is up",
-                osd.0
-            )));
-        }
+/// True for an OSD that goes on beside a blocklist entry for its host. Ours apply the blocklist only to
+/// clients, and so do the monitors. Ceph's OSDs refuse each other's requests by it.
+async fn ignores_blocklist(rados: &Local, osd: OsdId) -> bool {
+    let command = serde_json::json!({"prefix": "osd metadata", "id": osd.0, "format": "json"});
+    let response = monitors::command(rados, &command.to_string(), Bytes::new()).await;
+    let metadata: serde_json::Value = serde_json::from_slice(&response.output).unwrap_or_default();
+    metadata["osd_objectstore"] == "loligo"
+}
 
-        rados.sleep(Duration::from_secs(1)).await;
+/// The same for one of Ceph's OSDs that is not marked down within some seconds.
+async fn check_no_osd(rados: &Local, addresses: &BTreeSet<IpAddr>, seconds: u32) -> Result<(), Fail> {
+    rados.await_map(None).await;
+    let map = rados.map();
+    for osd in map.osds().filter(|osd| map.is_up(*osd)) {
+        let Some(address) = map.addrs(osd).and_then(|all| among(addresses, all)) else { continue };
+        if !ignores_blocklist(rados, osd).await && !goes_down(rados, osd, seconds).await {
+            let why = format!("it shares the address {address} with osd.{}, which is up", osd.0);
+            return Err(Fail::never(why));
+        }
     }
 
     Ok(())
 }
 
-/// Succeeds if the addresses can be blocklisted: see `FenceJob::Probe`.
-pub async fn probe(
+async fn goes_down(rados: &Local, osd: OsdId, seconds: u32) -> bool {
+    for _ in 0..seconds {
+        if !rados.map().is_up(osd) {
+            break;
+        }
+        rados.sleep(Duration::from_secs(1)).await;
+        rados.await_map(None).await;
+    }
+
+    !rados.map().is_up(osd)
+}
+
+/// Succeeds if the addresses can be blocklisted. The OSDs of a dead machine get time to be marked down.
+pub async fn check_can_raise(
     rados: Local,
     user: &str,
     addresses: BTreeSet<IpAddr>,
-    spare_if_alive: bool,
+    machine_answers: bool,
 ) -> Result<(), Fail> {
     check_not_leader(&rados, &addresses)?;
-    let probes = addresses.iter().map(|address| probe::answers((*address, probe::PORT)));
-    let is_alive = join_all(probes).await.contains(&true);
-    if is_alive && spare_if_alive {
-        return Err(Fail::never("its agent is silent, but its machine answers"));
-    }
-    check_no_osd(&rados, &addresses, if is_alive { 0 } else { OSD_DOWN_SECONDS }).await?;
+    check_no_osd(&rados, &addresses, if machine_answers { 0 } else { OSD_DOWN_SECONDS }).await?;
 
     // A fence cannot be called off. So it is shown first that the monitors take an entry.
     match addresses.first() {

@@ -1,10 +1,11 @@
 //! Load balancers on the simulated hosts. Their namespaces outlive the agent, but not the power. No address
-//! ever has two holders, unless an administrator has vouched for a host that lived, or a host was cut off
-//! while its agent was dead: such a host cannot close itself.
+//! ever has two holders, unless an administrator has vouched for a host that lived, or a host's agent was dead
+//! or frozen while the host was cut off or lost its guests: such a host cannot close itself.
 //!
 //! The agent's own [`Isolation`] decides when a host closes. No connection breaks in a cut, so the answers
 //! that were on their way arrive when it ends.
 
+use crate::faults::Fault;
 use crate::servers::id_of;
 use crate::world::World;
 use agent_core::{Closing, Contact, Isolation};
@@ -68,15 +69,14 @@ impl Namespaces {
     }
 
     pub fn admit(&mut self, now: Duration, desired: &DesiredHostState) -> bool {
-        !self.is_in_use || self.isolation.admit(now, self.contact, desired)
+        self.isolation.admit(now, self.contact, desired)
     }
 
     /// Probes when that is due. Says how a host that finds itself cut off must close.
-    fn watch(&mut self, now: Duration, is_cut: bool, reachable: &[IpAddr]) -> Option<Closing> {
+    fn watch(&mut self, now: Duration, do_members_answer: bool, reachable: &[IpAddr]) -> Option<Closing> {
         if self.probes.is_none() && self.isolation.probe_at() <= now {
-            let peers =
-                self.isolation.peers().iter().map(|peer| !is_cut && reachable.contains(peer)).collect();
-            self.probes = Some(Probes { ends: now + PROBE_TIME, do_members_answer: !is_cut, peers });
+            let peers = self.isolation.peers().iter().map(|peer| reachable.contains(peer)).collect();
+            self.probes = Some(Probes { ends: now + PROBE_TIME, do_members_answer, peers });
         }
 
         let probes = self.probes.take_if(|probes| probes.ends <= now)?;
@@ -116,18 +116,22 @@ impl World {
         let hosts = self.state().map(|state| state.balancer.placements.clone());
 
         let fenced = self.state().map(|state| state.compute.fences.clone());
-        let connected = self.hosts.iter().filter(|host| host.has_power && host.cut_until <= now);
-        let reachable: Vec<IpAddr> = connected.map(|host| host.address).collect();
-        for host in &mut self.hosts {
+        for n in 0..self.hosts.len() {
+            let is_cut = !self.reaches_cloud(n);
+            let others = (0..self.hosts.len()).filter(|other| self.reaches_host(n, *other));
+            let reachable: Vec<IpAddr> = others.map(|other| self.hosts[other].address).collect();
+
+            let host = &mut self.hosts[n];
             let own = &mut host.balancers;
-            let is_cut = host.cut_until > now;
             if host.agent.is_none() {
                 (own.coming, own.applied, own.unreported) = Default::default();
-                own.is_excused |= is_cut;
+                own.is_excused |= is_cut || host.faults.has(Fault::NoInbound);
+            } else if host.faults.is_frozen() {
+                own.is_excused |= is_cut || host.faults.has(Fault::NoInbound);
             } else if let Some((_, balancers)) = own.coming.take_if(|(done, _)| *done <= now) {
                 own.apply(&balancers);
             } else if !own.is_busy()
-                && let Some(closing) = own.watch(now, is_cut, &reachable)
+                && let Some(closing) = own.watch(host.faults.clock(now), !is_cut, &reachable)
             {
                 match closing {
                     Closing::State(closed) => own.apply(&closed.network.balancers),
@@ -146,8 +150,9 @@ impl World {
                 hosts.as_ref().is_some_and(|all| all.get(id).is_some_and(|p| p.host == host.name))
             };
             let is_fenced = fenced.as_ref().is_none_or(|all| all.get(&host.name).is_some());
+            let is_agent_gone = host.agent.is_none() || host.faults.is_frozen();
             own.is_excused &=
-                is_cut || is_fenced || host.agent.is_none() || own.is_busy() || !own.held.keys().all(is_own);
+                is_cut || is_fenced || is_agent_gone || own.is_busy() || !own.held.keys().all(is_own);
             own.is_excused |= own.is_vouched_for;
 
             for held in own.held.iter().filter(|_| !own.is_excused) {

@@ -26,7 +26,7 @@ pub fn wait(w: &mut World, seconds: u32) {
 }
 
 /// The seconds until something is so.
-fn time(w: &mut World, is: impl Fn(&mut World) -> bool) -> u64 {
+pub fn time(w: &mut World, is: impl Fn(&mut World) -> bool) -> u64 {
     let began = w.now;
     until(w, is);
     (w.now - began).as_secs()
@@ -46,7 +46,7 @@ pub fn force_down(w: &mut World, host: usize, is_down: bool) {
 }
 
 /// Makes a router, which goes to the first host.
-fn add_router(w: &mut World) {
+pub fn add_router(w: &mut World) {
     let subnet = w.ok(Get, "/network/v2.0/subnets", Value::Null)["subnets"][0]["id"].take();
     let router = id_of(&w.ok(Post, "/network/v2.0/routers", json!({"router": {}})));
     w.ok(Put, &format!("/network/v2.0/routers/{router}/add_router_interface"), json!({"subnet_id": subnet}));
@@ -55,7 +55,7 @@ fn add_router(w: &mut World) {
 }
 
 /// The hosts that were last told to run a router.
-fn router_hosts(w: &World) -> Vec<usize> {
+pub fn router_hosts(w: &World) -> Vec<usize> {
     (0..w.hosts.len()).filter(|n| !w.hosts[*n].desired.network.routers.is_empty()).collect()
 }
 
@@ -69,7 +69,7 @@ fn a_host_is_fenced_and_its_servers_restart_and_it_returns() {
     w.ok(Post, &format!("{SERVERS}/{exempt}/metadata"), json!({"metadata": {"HA_Enabled": "False"}}));
 
     cut(&mut w, 0);
-    assert!((15..=30).contains(&time(&mut w, runs_on(&running, 1))));
+    assert!((10..=25).contains(&time(&mut w, runs_on(&running, 1))));
     assert_eq!(w.fences.blocklist, [address(0)].into());
     settle(&mut w, &running, "ACTIVE");
     settle(&mut w, &stopped, "SHUTOFF");
@@ -136,15 +136,31 @@ fn nothing_moves_while_most_hosts_are_silent_nor_right_afterwards() {
 }
 
 #[test]
-fn a_new_leader_gives_each_host_its_full_time() {
+fn a_new_leader_keeps_a_silence_that_was_committed_and_probes_anew() {
     let (mut w, network) = site(5, 2);
     let id = boot(&mut w, &network, "small");
     (1..3).for_each(|slot| add_member(&mut w, slot));
     wait(&mut w, 20);
-    cut(&mut w, 0);
-    wait(&mut w, 14);
+    w.power_cut(0);
+    until(&mut w, |w| w.state().unwrap().compute.fences.get("node-0").is_some());
+
     w.members.kill(w.members.leader().unwrap(), Duration::from_secs(300));
-    assert!((20..45).contains(&time(&mut w, runs_on(&id, 1))));
+    until(&mut w, |w| w.state().is_some());
+    assert!((7..15).contains(&time(&mut w, |w| !w.fences.blocklist.is_empty())));
+    until(&mut w, runs_on(&id, 1));
+}
+
+#[test]
+fn a_new_leader_gives_any_other_host_its_full_time() {
+    let (mut w, network) = site(5, 2);
+    let id = boot(&mut w, &network, "small");
+    (1..3).for_each(|slot| add_member(&mut w, slot));
+    wait(&mut w, 20);
+    w.power_cut(0);
+
+    w.members.kill(w.members.leader().unwrap(), Duration::from_secs(300));
+    until(&mut w, |w| w.state().is_some());
+    assert!((15..25).contains(&time(&mut w, runs_on(&id, 1))));
 }
 
 #[test]
@@ -152,7 +168,8 @@ fn the_settings_take_effect() {
     for (enabled, seconds) in [(true, 85..100), (false, 200..201)] {
         let (mut w, network) = site(6, 2);
         let id = boot(&mut w, &network, "small");
-        w.members.options.host_failure = HostFailure { enabled, timeout: Duration::from_secs(90) };
+        w.members.options.host_failure =
+            HostFailure { enabled, timeout: Some(Duration::from_secs(90)), ..HostFailure::default() };
         w.kill_cloud();
         wait(&mut w, 10);
         cut(&mut w, 0);

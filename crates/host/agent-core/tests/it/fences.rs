@@ -1,7 +1,7 @@
 //! The hosts' Ceph addresses, and the blocklist, as the [`World`] has them.
 
 use crate::world::World;
-use cloud_core::compute::FenceJob;
+use cloud_core::compute::{FenceJob, HostProbe};
 use cloud_core::jobs::JobOutcome;
 use http_core::Method::Post;
 use serde_json::json;
@@ -57,14 +57,32 @@ impl World {
         self.hosts[n].address_report == AddressReport::Answered
     }
 
+    /// True if a member runs on a host from which it can do nothing in the storage.
+    pub fn lacks_storage(&self, member: usize) -> bool {
+        let Some(host) = self.hosts.get(member).filter(|_| self.is_hyperconverged) else { return false };
+        !self.reaches_storage(member) || self.fences.blocklist.contains(&host.address)
+    }
+
+    fn probe(&mut self, probe: &HostProbe) -> JobOutcome {
+        let signs = self.signs(probe);
+        let leader = self.members.leader().filter(|_| self.is_hyperconverged);
+        let is_leaders = leader.is_some_and(|leader| probe.addresses.contains(&address(leader)));
+        if let Some(why) = probe.objection(&signs).or(is_leaders.then_some("the leader has its address")) {
+            return JobOutcome::Failed { why: why.into(), again: false };
+        }
+
+        // Only an agent could take the balancers out of a kernel that runs on.
+        for host in self.hosts.iter_mut().filter(|host| probe.addresses.contains(&host.address)) {
+            let is_agent_gone = host.agent.is_none() || host.faults.is_frozen();
+            host.balancers.is_excused |= is_agent_gone && !signs.watches.is_empty();
+        }
+
+        JobOutcome::Done
+    }
+
     pub fn fence(&mut self, job: &FenceJob) -> JobOutcome {
         match job {
-            FenceJob::Probe { addresses, spare_if_alive } => {
-                let mut hosts = self.hosts.iter().filter(|h| addresses.contains(&h.address));
-                if *spare_if_alive && hosts.any(|h| h.has_power && h.cut_until <= self.now) {
-                    return JobOutcome::Failed { why: "its machine answers".into(), again: false };
-                }
-            }
+            FenceJob::Probe(probe) => return self.probe(probe),
             FenceJob::Raise(Some(_), _) | FenceJob::Lift(Some(_), _) if self.fences.is_other_silent => {
                 return JobOutcome::Failed { why: "it does not answer".into(), again: true };
             }

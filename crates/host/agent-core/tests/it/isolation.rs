@@ -1,6 +1,6 @@
 //! When a host closes itself, and when it opens again.
 
-use agent_core::{Closing, Isolation};
+use agent_core::{Closing, Isolation, RenewalOutcome, Renewals};
 use host_state::DesiredHostState;
 use serde_json::json;
 use std::net::IpAddr;
@@ -113,4 +113,44 @@ fn the_last_host_left_keeps_its_peers() {
     assert!(isolation.admit(at(2), isolation.contact(), &among(&[1, 2])));
     assert!(isolation.admit(at(3), isolation.contact(), &among(&[1])));
     assert_eq!(isolation.peers(), [address(2)]);
+}
+
+#[test]
+fn a_host_forgets_its_peers_when_the_cloud_has_deleted_them() {
+    let mut isolation = Isolation::new(vec![address(2)]);
+    let alone = DesiredHostState { is_only_host: true, ..among(&[1]) };
+    assert!(isolation.admit(at(1), isolation.contact(), &alone));
+    assert!(isolation.known_peers().is_empty());
+}
+
+fn after(outcomes: &[RenewalOutcome]) -> Renewals {
+    let mut renewals = Renewals::default();
+    outcomes.iter().for_each(|outcome| renewals.ended(*outcome));
+    renewals
+}
+
+#[test]
+fn a_host_among_most_hosts_closes_if_it_loses_both_the_cloud_and_the_storage() {
+    let closes = |outcomes: &[RenewalOutcome], members: &[bool], peers: &[bool]| {
+        let mut isolation = Isolation::default();
+        isolation.renewed(at(10), &after(outcomes));
+        isolation.probed(at(10), members, peers).is_some()
+    };
+
+    let lost = [RenewalOutcome::NoAnswer; 2];
+    assert!(closes(&lost, &[false], &[true, true]));
+    assert!(!closes(&lost[..1], &[false], &[true, true]), "the agent may only have thawed");
+    assert!(!closes(&lost, &[true], &[true, true]), "the cloud's process is down");
+    assert!(!closes(&lost, &[], &[]), "it is the only host");
+}
+
+#[test]
+fn a_host_that_finds_its_fence_in_the_storage_closes_unless_it_hears_the_cloud() {
+    let mut isolation = Isolation::default();
+    isolation.acknowledged(at(100));
+    isolation.renewed(at(101), &after(&[RenewalOutcome::Fenced]));
+    assert!(!isolation.is_cut_off());
+
+    isolation.renewed(at(110), &after(&[RenewalOutcome::Fenced]));
+    assert!(isolation.probed(at(110), &[true], &[true, true]).is_some());
 }

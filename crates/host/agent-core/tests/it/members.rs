@@ -24,6 +24,8 @@ const ELECTION: Duration = Duration::from_secs(4);
 const SILENCE: Duration = Duration::from_secs(3);
 /// A member without a leader for so long refuses all requests.
 const CUT_OFF: Duration = Duration::from_secs(12);
+/// The longest time between two timer events.
+const TIMER_MAX: Duration = Duration::from_secs(1);
 /// Few, so that a state travels in several pieces.
 const PART_BYTES: usize = 64 << 10;
 
@@ -52,6 +54,10 @@ struct Slot {
     store: Option<MemoryStore>,
     process: Option<Process>,
     down_until: Duration,
+    /// Its wall clock stands still in this time, and then jumps.
+    clock_stall: std::ops::Range<Duration>,
+    /// When it last had a timer event.
+    timer_at: Duration,
 }
 
 /// The session that one member dials to another.
@@ -148,16 +154,20 @@ impl Members {
 
     /// The member that leads under a lease.
     pub fn leader(&self) -> Option<usize> {
-        let mut leaders =
-            (0..SLOTS).filter(|n| self.get(*n).is_some_and(|m| m.holds_lease(self.time().steady)));
+        let mut leaders = (0..SLOTS).filter(|n| self.get(*n).is_some_and(|m| m.holds_lease(self.steady())));
         let first = leaders.next();
         assert_eq!(leaders.next(), None, "two members would hold the shared address");
         first
     }
 
+    /// A member that was killed starts again at the next step.
+    pub fn restart(&mut self, slot: usize) {
+        self.slots[slot].down_until = self.now;
+    }
+
     /// A power cut. Some of the writes under way are durable.
     pub fn kill(&mut self, slot: usize, downtime: Duration) {
-        let Slot { store, process, down_until } = &mut self.slots[slot];
+        let Slot { store, process, down_until, .. } = &mut self.slots[slot];
         let Some((process, store)) = process.take().zip(store.as_mut()) else { return };
         *down_until = self.now + downtime;
 
@@ -181,12 +191,32 @@ impl Members {
         self.links.entry((from, to)).or_default()
     }
 
-    fn time(&self) -> Now {
-        Now { wall: self.start + self.now, steady: Moment(self.now.as_micros() as u64) }
+    pub fn stall_clock(&mut self, slot: usize, time: Duration) {
+        self.slots[slot].clock_stall = self.now..self.now + time;
+    }
+
+    fn steady(&self) -> Moment {
+        Moment(self.now.as_micros() as u64)
+    }
+
+    fn time(&self, slot: usize) -> Now {
+        let stall = &self.slots[slot].clock_stall;
+        let shown = if stall.contains(&self.now) { stall.start } else { self.now };
+        Now { wall: self.start + shown, steady: self.steady() }
+    }
+
+    /// Gives a member its timer event if that is due, as it is before each tick.
+    pub fn run_timer(&mut self, slot: usize, is_before_tick: bool) {
+        let Some(member) = self.get(slot) else { return };
+        let is_asked_for = member.machine().next_timer(self.time(slot).wall) == Some(Duration::ZERO);
+        if is_before_tick || is_asked_for || self.now >= self.slots[slot].timer_at + TIMER_MAX {
+            self.slots[slot].timer_at = self.now;
+            self.event(slot, CloudEvent::Timer(self.now));
+        }
     }
 
     fn boot(&mut self, slot: usize) {
-        let time = self.time();
+        let time = self.time(slot);
         let nonce = self.rng.next_u64();
         let mut key = [0; 32];
         self.rng.fill(&mut key);
@@ -230,7 +260,7 @@ impl Members {
         self.now = now;
         self.slow.clear();
         for slot in 0..SLOTS {
-            let time = self.time().steady;
+            let time = self.steady();
             match &mut self.slots[slot] {
                 Slot { process: Some(p), .. } => {
                     let is_due = p.member.deadline(time) <= time;
@@ -311,7 +341,7 @@ impl Members {
     }
 
     fn input(&mut self, slot: usize, input: Input<Edge, CloudEvent>) {
-        let time = self.time();
+        let time = self.time(slot);
         let Some(process) = &mut self.slots[slot].process else { return };
         let outputs = process.member.handle(time, input);
         let term = process.member.info().election_epoch.div_ceil(2);

@@ -72,12 +72,15 @@ impl Peers {
         ticket: Ticket,
         part: Migration,
         request: PeerRequest,
+        is_lost: bool,
     ) {
         let to = (part.peer.address.parse().unwrap(), part.peer.certificate.parse().unwrap());
         let is_finish = matches!(request.step, PeerStep::Finish { .. });
         self.tokens += 1;
         self.calls.insert(self.tokens, Call { from, ticket, timeout_at: now + TIMEOUT, is_finish });
-        self.send(now, self.tokens, Message::Request(to, part.secret, request));
+        if !is_lost {
+            self.send(now, self.tokens, Message::Request(to, part.secret, request));
+        }
     }
 
     pub fn respond(&mut self, now: Duration, token: u64, response: PeerResponse) {

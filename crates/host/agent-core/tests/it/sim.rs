@@ -1,9 +1,9 @@
 //! Servers and volumes come and go, and both move. Meanwhile the cloud's members are killed, cut off, added
-//! and removed, agents and libvirts are killed, hosts lose their power or are cut off and fenced, messages
-//! are lost or late, and the storage stalls or fails. No disk ever has two writers (`writers.rs`), and no
-//! write is lost (`contents.rs`). In the end everything is as its user wants it, nothing is there twice or
-//! left behind, and the quotas count what is there. No address of a load balancer has two holders
-//! (`balancers.rs`).
+//! and removed, agents and libvirts are killed, hosts lose their power or are cut off and fenced or fail in
+//! part (`faults.rs`), clocks stall, messages are lost or late, and the storage stalls or fails. No disk ever
+//! has two writers (`writers.rs`), and no write is lost (`contents.rs`). In the end everything is as its user
+//! wants it, nothing is there twice or left behind, and the quotas count what is there. No address of a load
+//! balancer has two holders (`balancers.rs`).
 //!
 //! [`interruptions`] breaks long actions off.
 //!
@@ -12,6 +12,7 @@
 mod interruptions;
 
 use crate::evacuations::force_down;
+use crate::faults::Fault;
 use crate::members::{self, SLOTS};
 use crate::migrations;
 use crate::servers::{flavors, id_of, status, volume_root};
@@ -102,6 +103,24 @@ fn member_fault(w: &mut World) {
         7 | 8 => add_member(w, other),
         _ => drop(w.command(|_| Command::Remove(members::name(slot)))),
     }
+}
+
+/// A host fails in part, often for longer than its guests' watches last.
+fn lasting_fault(w: &mut World, host: usize) -> Fault {
+    let other = (host + 1 + w.rng.index(HOSTS - 1)) % HOSTS;
+    let fault = *w.rng.pick(&[
+        Fault::Frozen,
+        Fault::FrozenWithClock,
+        Fault::NoStorage,
+        Fault::NoInbound,
+        Fault::NoOutbound,
+        Fault::NoCloud,
+        Fault::Pair(other),
+    ]);
+
+    let time = w.rng.up_to(3 * CUT_MAX);
+    w.inflict(host, fault, time);
+    fault
 }
 
 impl Run {
@@ -485,7 +504,7 @@ impl Run {
     fn one_fault(&mut self) {
         let w = &mut self.w;
         let host = w.rng.index(HOSTS);
-        let fault = w.rng.below(40);
+        let fault = w.rng.below(44);
         if self.is_verbose {
             println!("{:?} fault {fault}, host {host}", w.now);
         }
@@ -502,6 +521,17 @@ impl Run {
             8..=30 => w.revive(host),
             39 => w.hosts[host].cut_until = w.now + w.rng.up_to(2 * CUT_MAX),
             38 => w.hosts[host].fake.restart_daemon(w.now),
+            40..=42 => {
+                let lasting = lasting_fault(w, host);
+                if self.is_verbose {
+                    println!("  {lasting:?}");
+                }
+            }
+            43 => {
+                let slot = w.members.leader().unwrap_or(host);
+                let time = w.rng.up_to(CUT_MAX);
+                w.members.stall_clock(slot, time);
+            }
             _ => {}
         }
     }

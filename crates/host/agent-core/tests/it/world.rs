@@ -3,13 +3,15 @@
 
 use crate::balancers::Namespaces;
 use crate::contents::Contents;
+use crate::faults::Faults;
 use crate::fences::{self, AddressReport, Fences};
 use crate::ledger::Ledger;
 use crate::members::{self, MemberEvent, Members};
 use crate::peers::{Delivery, Peers};
+use crate::records::{self, Record};
 use crate::writers::Writers;
-use agent_core::{Agent, RunRecord, Storage};
-use cloud_core::compute::DiskJob;
+use agent_core::{Agent, Renewals, RunRecord, Storage};
+use cloud_core::compute::{DiskJob, FenceJob};
 use cloud_core::identity::BootstrapOptions;
 use cloud_core::jobs::{JobOutcome, JobSpec as Job, JobTransition};
 use cloud_core::members::{Command, Member, Response};
@@ -31,7 +33,7 @@ use std::time::Duration;
 use types::Utime;
 use uuid::Uuid;
 
-const STEP: Duration = Duration::from_millis(200);
+pub const STEP: Duration = Duration::from_millis(200);
 /// The wall clock when [`World::now`] is zero.
 pub const START: Utime = Utime::from_secs(1_800_000_000);
 const TICK: u32 = 25;
@@ -46,6 +48,10 @@ pub struct Host {
     pub address: IpAddr,
     pub address_report: AddressReport,
     pub has_power: bool,
+    /// As [`AgentReport::has_booted`].
+    has_booted: bool,
+    pub faults: Faults,
+    pub record: Record,
     pub fake: Fake,
     /// `None` while it is dead.
     pub agent: Option<Agent>,
@@ -90,6 +96,8 @@ struct Running {
 
 pub struct World {
     pub members: Members,
+    /// Each host also runs the member of its number, which shares its faults.
+    pub is_hyperconverged: bool,
     /// The images of volumes by the UUIDs in their names, each with its GiB.
     pub volumes: BTreeMap<String, u64>,
     /// Those without an exclusive lock.
@@ -162,6 +170,7 @@ impl World {
         let now = Duration::from_secs(100);
         let mut w = World {
             members: Members::new(seed, START, now, keys),
+            is_hyperconverged: false,
             volumes: BTreeMap::new(),
             lockless: Default::default(),
             fenced: Default::default(),
@@ -207,6 +216,9 @@ impl World {
                 address: fences::address(n),
                 address_report: AddressReport::Due,
                 has_power: true,
+                has_booted: false,
+                faults: Faults::default(),
+                record: Record::default(),
                 fake,
                 agent,
                 run_records: BTreeMap::new(),
@@ -313,7 +325,10 @@ impl World {
                         self.contents.begin_copy(&from.to_string(), to.to_string());
                     }
 
-                    let ends = self.now + self.rng.up_to(Duration::from_secs(2));
+                    let ends = match &job {
+                        Job::Fence(FenceJob::Probe(_)) => self.now + records::PROBE_TIME,
+                        _ => self.now + self.rng.up_to(Duration::from_secs(2)),
+                    };
                     self.jobs.push(Running { ends, member, number, job, is_fenced });
                     self.ordered += 1;
                 }
@@ -443,6 +458,10 @@ impl World {
         self.hosts[n].has_power = false;
         self.kill_agent(n);
         self.hosts[n].run_records.clear();
+        if self.is_hyperconverged {
+            self.members.kill(n, Duration::from_secs(86_400));
+            self.follow_members();
+        }
     }
 
     /// The host forgets all domains, as one with `--fake` does when its agent ends.
@@ -454,14 +473,20 @@ impl World {
 
     pub fn kill_agent(&mut self, n: usize) {
         self.hosts[n].fake.hang_up(self.now, JobTimeouts::default());
+        self.hosts[n].record.renewals = None;
         if let Some(agent) = self.hosts[n].agent.take() {
             self.hosts[n].run_records = agent.run_records();
         }
     }
 
     pub fn revive(&mut self, n: usize) {
+        if self.is_hyperconverged {
+            self.members.restart(n);
+        }
+
         let host = &mut self.hosts[n];
         if host.agent.is_none() {
+            host.has_booted = !host.has_power;
             let seed = (host.starts + 1) << 32;
             host.agent = Some(Agent::new(storage()).with_records(host.run_records.clone(), seed));
             (host.has_power, host.address_report) = (true, AddressReport::Due);
@@ -499,9 +524,13 @@ impl World {
         for _ in 0..steps {
             self.now += STEP;
             self.steps += 1;
+            self.age_faults();
             self.members.advance(self.now);
+
+            let is_tick = self.steps.is_multiple_of(TICK);
+            (0..members::SLOTS).for_each(|member| self.members.run_timer(member, is_tick));
             self.follow_members();
-            if self.steps.is_multiple_of(TICK) {
+            if is_tick {
                 let mut random = [0; 32];
                 self.rng.fill(&mut random);
                 (0..members::SLOTS).for_each(|member| self.event(member, CloudEvent::Tick(random)));
@@ -514,6 +543,7 @@ impl World {
             }
             let will_change = self.hosts.iter().any(|h| h.fake.wake_at().is_some_and(|at| at <= now));
             (0..self.hosts.len()).for_each(|n| self.host(n));
+            self.renew_records();
             self.run_balancers();
             if will_change || self.state().is_some_and(|state| state.volume.moves.iter().next().is_some()) {
                 self.check_writers();
@@ -550,6 +580,7 @@ impl World {
     fn work_on_disks(&mut self) {
         while let Some(due) = self.jobs.iter().position(|job| self.stalled.max(job.ends) <= self.now) {
             let Running { member, number, job, is_fenced, .. } = self.jobs.remove(due);
+            let is_fenced = is_fenced || self.lacks_storage(member);
             let fails = is_fenced || self.broken || self.rng.chance(self.clumsy);
 
             // (A job that fails may have done its work.)
@@ -558,6 +589,10 @@ impl World {
             } else {
                 JobOutcome::Done
             };
+
+            if self.members.is_verbose {
+                println!("{:?} member {member} ends {job:?}, fails: {fails}", self.now);
+            }
 
             let why = "the seed wants it so".to_owned();
             let outcome = if fails { JobOutcome::Failed { why, again: !self.broken } } else { done };
@@ -658,7 +693,12 @@ impl World {
     }
 
     fn host(&mut self, n: usize) {
+        if self.hosts[n].faults.is_frozen() {
+            return;
+        }
+
         let now = self.now;
+        let agents_now = self.hosts[n].faults.clock(now);
 
         // (The hypervisor goes on while its agent is dead; nobody hears it.)
         let mut reports = Vec::new();
@@ -682,8 +722,8 @@ impl World {
         }
 
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
-        reports.into_iter().for_each(|r| agent.report(now, r));
-        let is_connected = self.hosts[n].cut_until <= now;
+        reports.into_iter().for_each(|r| agent.report(agents_now, r));
+        let is_connected = self.reaches_cloud(n);
         if is_connected && self.report_address(n) && !self.hosts[n].balancers.is_busy() {
             self.listen(n, &mut agent);
         }
@@ -708,21 +748,23 @@ impl World {
     /// The messages between this agent and others.
     fn exchange(&mut self, n: usize, agent: &mut Agent) {
         let now = self.now;
+        let agents_now = self.hosts[n].faults.clock(now);
         let process = (n, self.hosts[n].starts);
         for delivery in self.peers.deliver(now, process) {
             let mut parts = self.hosts[n].desired.servers.iter().filter_map(|s| s.migration.as_ref());
             match delivery {
                 Delivery::Request(token, secret, request) if parts.any(|part| part.secret == secret) => {
-                    agent.peer_request(now, token, request);
+                    agent.peer_request(agents_now, token, request);
                 }
                 Delivery::Request(token, ..) => self.peers.respond(now, token, PeerResponse::Unknown),
-                Delivery::Response(ticket, response) => agent.peer_response(now, ticket, response),
+                Delivery::Response(ticket, response) => agent.peer_response(agents_now, ticket, response),
             }
         }
 
-        agent.tick(now);
+        agent.tick(agents_now);
         while let Some((ticket, part, request)) = agent.poll_peer_request() {
-            self.peers.request(now, process, ticket, part, request);
+            let is_lost = self.is_link_broken(n, part.peer.address.parse().unwrap());
+            self.peers.request(now, process, ticket, part, request, is_lost);
         }
 
         while let Some((token, response)) = agent.poll_peer_response() {
@@ -742,8 +784,11 @@ impl World {
         let has_changes =
             !host.unreported.is_empty() || !host.balancers.unreported.is_empty() || !host.facts_reported;
         if (has_changes || self.steps.is_multiple_of(TICK)) && host.report_in_flight.is_none() {
+            let has_lost_storage = host.record.renewals.as_ref().is_some_and(Renewals::has_lost_storage);
             let changes = AgentReport {
-                sequence: has_changes.then(|| host.sequence.advance()),
+                sequence: (has_changes || has_lost_storage).then(|| host.sequence.advance()),
+                has_lost_storage,
+                has_booted: host.has_booted,
                 host: (!host.facts_reported).then(|| host.facts.clone()),
                 servers: host.unreported.values().cloned().collect(),
                 balancers: host.balancers.unreported.clone(),
@@ -755,7 +800,7 @@ impl World {
                 self.delayed_reports.push((self.now + self.rng.up_to(Duration::from_secs(60)), n, report));
                 return false;
             }
-            self.hosts[n].balancers.reported_at = self.now;
+            self.hosts[n].balancers.reported_at = self.hosts[n].faults.clock(self.now);
             self.hosts[n].report_in_flight = Some((self.send_report(n, &report), changes));
         }
 
@@ -770,6 +815,7 @@ impl World {
                 return true;
             }
             host.facts_reported = true;
+            host.has_booted = false;
             host.unreported.retain(|_, observed| !report.servers.contains(observed));
             host.balancers.acknowledge(&report);
         }
@@ -815,7 +861,9 @@ impl World {
             None => serde_json::from_slice(&answer.body).unwrap(),
         };
 
-        if !self.hosts[n].balancers.admit(self.now, &desired) {
+        let agents_now = self.hosts[n].faults.clock(self.now);
+        self.hosts[n].record.renewals.get_or_insert_default();
+        if !self.hosts[n].balancers.admit(agents_now, &desired) {
             return;
         }
 
@@ -834,7 +882,7 @@ impl World {
             if desired.network.balancers.is_empty() { Duration::ZERO } else { self.rng.up_to(3 * STEP) };
         self.hosts[n].balancers.desire(self.now + takes, &desired.network.balancers);
         self.hosts[n].desired.clone_from(&desired);
-        agent.set_desired(self.now, desired);
+        agent.set_desired(agents_now, desired);
     }
 }
 

@@ -1,0 +1,45 @@
+//! [`Renewals`]: what the renewals of a host's record say about its way to the storage.
+//!
+//! Only renewals that have failed count, not the time since one has worked. So an agent that thaws does not
+//! blame the storage.
+
+/// So many renewals in a row take 10 s to fail. Peering after a failed OSD takes less.
+const FAILURES_FOR_LOSS: u32 = 2;
+
+/// How one renewal has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RenewalOutcome {
+    /// The storage has taken it, or has refused it for a reason of its own, such as missing rights.
+    Answered,
+    /// The host's address is on the blocklist.
+    Fenced,
+    NoAnswer,
+}
+
+/// The outcomes of an agent's last renewals.
+#[derive(Debug, Default)]
+pub struct Renewals {
+    failures_in_a_row: u32,
+    is_fenced: bool,
+}
+
+impl Renewals {
+    pub fn ended(&mut self, outcome: RenewalOutcome) {
+        if outcome == RenewalOutcome::NoAnswer {
+            self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
+        } else {
+            self.failures_in_a_row = 0;
+            self.is_fenced = outcome == RenewalOutcome::Fenced;
+        }
+    }
+
+    /// As [`host_state::AgentReport::has_lost_storage`].
+    pub fn has_lost_storage(&self) -> bool {
+        self.failures_in_a_row >= FAILURES_FOR_LOSS
+    }
+
+    /// True if the storage's last answer has shown the host's fence.
+    pub fn is_fenced(&self) -> bool {
+        self.is_fenced
+    }
+}
