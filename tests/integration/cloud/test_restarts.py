@@ -1,27 +1,21 @@
 """Guests that crash or shut down under a real libvirt, with and without their agent."""
 
-import re
 import signal
 
 import pytest
 
-from harness.cloud import Login
+from harness.compute_hosts import Site
 from harness.process import kill, run, succeeds
 from harness.wait import wait_for, wait_until
 
 pytestmark = pytest.mark.long
 
+ACPI_CONTROL_PORT = "0x604"
 PVPANIC_PORT = "0x505"
 
 
-class Host:
+class Host(Site):
     """A cloud with one host, whose guests are emulated."""
-
-    def __init__(self, cluster):
-        self.cluster = cluster
-        printed = cluster.up("--cloud --steward")
-        self.uri = re.search(r"virsh --connect '(.*)' list", printed)[1]
-        self.cloud = Login.administrator(cluster.dir)
 
     def virsh(self, *words):
         return run("virsh --connect", self.uri, *words).strip()
@@ -33,15 +27,15 @@ class Host:
         domain = server["OS-EXT-SRV-ATTR:instance_name"]
         return int((self.cluster.dir / f"libvirt/run/qemu/{domain}.pid").read_text())
 
-    def boot(self, name, *flags, image="tiny"):
-        self.cloud.openstack("server create --flavor m1.tiny --network private --image", image, *flags, name)
-        return self.cloud.until("server", name, "ACTIVE")
+    def write_port(self, server, width, port, value):
+        """As the guest's kernel would. QEMU may be gone before virsh has its answer."""
+        succeeds("virsh --connect", self.uri, "qemu-monitor-command", "--hmp", server["id"], f"o /{width} {port} {value}")
 
     def shut_down(self, server):
-        """Presses the power button until the guest has booted far enough to obey."""
+        """Powers off by ACPI, which works once the firmware has set that up."""
 
         def is_off():
-            succeeds("virsh --connect", self.uri, "shutdown", server["id"])
+            self.write_port(server, "h", ACPI_CONTROL_PORT, "0x2000")
             return self.state(server) == "shut off"
 
         wait_until("the guest to shut down", is_off)
@@ -60,7 +54,9 @@ class Host:
 
 @pytest.fixture(scope="module")
 def host(module_cluster):
-    return Host(module_cluster)
+    host = Host(module_cluster, "--steward")
+    yield host
+    host.delete_servers()
 
 
 def test_a_guest_restarts_after_each_kind_of_crash(host, name):
@@ -72,8 +68,7 @@ def test_a_guest_restarts_after_each_kind_of_crash(host, name):
     kill(host.qemu(server), by=signal.SIGTERM)
     assert "by a signal. It has crashed 2 times in a row." in host.wait_for_restart(server, 2)
 
-    # What a Linux kernel does in a panic. QEMU may be gone before virsh has its answer.
-    succeeds("virsh --connect", host.uri, "qemu-monitor-command", "--hmp", server["id"], f"o /b {PVPANIC_PORT} 1")
+    host.write_port(server, "b", PVPANIC_PORT, 1)
     assert "has panicked" in host.wait_for_restart(server, 3)
 
     def warnings():
