@@ -15,6 +15,7 @@ pub mod features;
 pub mod fsmap;
 pub mod hash;
 pub mod hobject;
+pub mod host_identity;
 pub mod ids;
 pub mod interval_set;
 pub mod lock;

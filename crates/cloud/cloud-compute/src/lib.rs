@@ -31,7 +31,7 @@ mod versions;
 
 pub use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskJob, FenceJob, FileSystem, NewDisk};
-pub use cloud_state::compute::{HostProbe, HostSigns, RecordSign, WatchSign};
+pub use cloud_state::compute::{FenceTarget, HostProbe, HostSigns, RecordSign, WatchSign};
 pub use cloud_state::compute::{Server as ServerRecord, TlsSettings};
 pub use hardware::cpu::follow_cloud_conf;
 pub use hardware::{HostSettings, HostsReport};

@@ -119,7 +119,12 @@ pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -
             (true, false) if after.hosts.get(host).is_some() => ("unfence", before.fences.get(host)?),
             _ => return None,
         };
-        Some(json!({"time": time(now), "event": event, "host": host, "addresses": fence.addresses}))
+
+        let mut line = json!({"time": time(now), "event": event, "host": host, "addresses": fence.addresses});
+        if let Some(identity) = fence.target(&None).and_then(|target| target.identity) {
+            line["identity"] = json!(identity.address());
+        }
+        Some(line)
     });
 
     let new = changes.of::<Migration>().filter(|key| before.migrations.get(key).is_none());

@@ -13,7 +13,8 @@ use rados::Local;
 use rados_core::{Pool, Rados};
 use std::time::Duration;
 use tokio::time::timeout;
-use types::Errno;
+use types::host_identity::HostIdentity;
+use types::{EntityAddr, EntityName, Errno};
 
 /// A record has lapsed if it misses two renewals, with a second for their way.
 const RECORD_WINDOW: Duration = Duration::from_secs(2 * record::RENEWAL_INTERVAL.as_secs() + 1);
@@ -86,11 +87,16 @@ async fn watch_sign(
 ) -> WatchSign {
     let image = disk.image.clone();
     let addresses = host.addresses.clone();
+    let identity = host.target.identity.filter(|_| disk.cluster().is_none());
+    let is_of_host = move |client: EntityName, addr: &EntityAddr| match identity {
+        Some(identity) => HostIdentity::of_client(client) == Some(identity),
+        None => addr.sock.is_some_and(|sock| addresses.contains(&sock.ip())),
+    };
     let notify = (!machine_answers).then_some(NOTIFY_TIMEOUT);
 
     let ask = leader.run([&disk.pool], async move |[pool]| {
         let pool = Pool { timeout: Some(REQUEST_TIMEOUT), ..pool };
-        client_lives(&pool, &image, &addresses, notify).await.at(&image)
+        client_lives(&pool, &image, &is_of_host, notify).await.at(&image)
     });
 
     match timeout(SIGN_TIMEOUT, ask).await {

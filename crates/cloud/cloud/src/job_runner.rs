@@ -101,7 +101,7 @@ impl JobRunner {
         let machine = self.requests.raft_group.machine();
         let mut fences = machine.state().compute.fences.iter();
         fences.any(|fence| {
-            fence.addresses.as_ref() == Some(&host.addresses) && fence.last_error.as_deref() == Some(why)
+            fence.target(&None).as_ref() == Some(&host.target) && fence.last_error.as_deref() == Some(why)
         })
     }
 
@@ -319,22 +319,27 @@ async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
     let user = account.entity();
     match job {
         // A host without real guests has no part in Ceph.
-        Probe(HostProbe { addresses, .. }) | Raise(_, addresses) | Lift(_, addresses)
-            if addresses.is_empty() =>
+        Probe(HostProbe { target, .. }) | Raise(_, target) | Lift(_, target)
+            if target.entries().is_empty() =>
         {
             Ok(())
         }
         Probe(host) => {
+            let offered = host.target.clone();
+            let target =
+                leader.run_as(&account, async move |local| hosts::effective(&local, offered).await).await?;
+            let host = HostProbe { target, ..host };
+
             let machine_answers = host_probe::check_failed(leader, &host).await?.machine_answers;
-            let check = async move |local| {
-                hosts::check_can_raise(local, &user, host.addresses, machine_answers).await
-            };
+            let check =
+                async move |local| hosts::check_can_raise(local, &user, host.target, machine_answers).await;
             leader.run_as(&account, check).await
         }
-        Raise(_, addresses) => {
-            let is_probed = cluster.is_none();
+        Raise(_, target) => {
+            // A probe that counted on the identity has not looked at the addresses.
+            let is_probed = cluster.is_none() && target.identity.is_none();
             leader
-                .run_as(&account, async move |local| hosts::raise(local, &user, addresses, is_probed).await)
+                .run_as(&account, async move |local| hosts::raise(local, &user, target, is_probed).await)
                 .await?;
 
             let pools: BTreeSet<CephPool> = leader.ceph().storage(|s| {
@@ -348,8 +353,10 @@ async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
 
             Ok(())
         }
-        Lift(_, addresses) => {
-            leader.run_as(&account, async move |local| hosts::lift(local, &user, addresses).await).await
+        Lift(_, target) => {
+            leader
+                .run_as(&account, async move |local| hosts::lift(local, &user, target.entries()).await)
+                .await
         }
     }
 }

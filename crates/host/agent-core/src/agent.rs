@@ -17,6 +17,7 @@ use crate::next::{Known, Next, Plugged, is_done, next, power_state};
 use crate::secrets::Secrets;
 use crate::supervision::{Omen, RestartTimes, RunRecord, Supervision};
 use crate::transfer::{Action, Lane, View};
+use host_state::identity::{HostIdentity, IdentityStage};
 use host_state::migration::{self as wire, PeerRequest, PeerResponse};
 use host_state::source::DiskSource;
 use host_state::{DesiredHostState, ObservedServer, Power, Server};
@@ -63,6 +64,8 @@ struct ServerState {
     migration: Option<Migration>,
     copies: Copies,
     supervision: Supervision,
+    /// Its QEMU, or its saved memory, may be older than the host's identity.
+    may_lack_identity: bool,
 }
 
 /// The purpose of a command.
@@ -159,12 +162,28 @@ impl Agent {
 
     /// The storage's connection settings have changed. Domains learn them when they start next.
     pub fn set_storage(&mut self, storage: Storage) {
-        self.storage = storage;
+        self.storage = Storage { identity: self.storage.identity, ..storage };
+    }
+
+    /// True when the host may report [`IdentityStage::Complete`].
+    pub fn is_identity_complete(&self) -> bool {
+        self.storage.identity.is_some() && !self.servers.values().any(|server| server.may_lack_identity)
+    }
+
+    fn set_identity(&mut self, identity: Option<HostIdentity>) {
+        if identity != self.storage.identity {
+            self.storage.identity = identity;
+            self.servers.values_mut().for_each(|server| server.may_lack_identity = true);
+        }
     }
 
     /// The cloud says all that there should be.
     pub fn set_desired(&mut self, now: Duration, desired: DesiredHostState) {
         self.reports_crashes = desired.reports_crashes;
+        if let Some(storage) = &desired.storage {
+            self.set_identity(storage.identity.and_then(|identity| identity.at(IdentityStage::Accepted)));
+        }
+
         let mut inherited = std::mem::take(&mut self.inherited);
 
         let mut named = BTreeSet::new();
@@ -204,6 +223,7 @@ impl Agent {
                         migration: None,
                         copies: Copies::default(),
                         supervision: Supervision::new(now, record),
+                        may_lack_identity: true,
                     };
                     self.servers.insert(uuid, server);
                 }
@@ -431,6 +451,10 @@ impl Agent {
         for (uuid, server) in &mut self.servers {
             server.copies.follow(&server.desired, &server.known);
             server.supervise();
+            if self.storage.identity.is_some() {
+                server.adopt_identity();
+            }
+
             let waits = server.backoff.as_ref().is_some_and(|t| now < t.again);
             if server.busy
                 || server.is_unsure
@@ -631,6 +655,17 @@ impl ServerState {
             }
 
             self.migration = None;
+        }
+    }
+
+    /// Notes when nothing is left of a guest from before the host's identity. Its next start has a new
+    /// definition.
+    fn adopt_identity(&mut self) {
+        let is_idle = !self.is_unsure && !self.busy && !self.busy_device && self.migration.is_none();
+        let has_memory = self.known.state.is_some_and(State::is_active) || self.desired.is_suspended;
+        if self.may_lack_identity && is_idle && !has_memory {
+            self.may_lack_identity = false;
+            self.known.defined = 0;
         }
     }
 

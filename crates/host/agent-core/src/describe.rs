@@ -3,6 +3,7 @@
 use crate::secrets::Needed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use host_state::identity::HostIdentity;
 use host_state::source::{Credential, DiskSource, IscsiSource, RbdSource};
 use host_state::{Disk, Port, Server};
 use libvirt_core::xml::{self, Domain, Flavor, Interface, Iscsi, NovaMetadata, Rbd, Source};
@@ -23,6 +24,8 @@ pub struct Storage {
     pub secret: Uuid,
     /// Host and port of each monitor.
     pub monitors: Vec<(String, u16)>,
+    /// Joins the name of each user of this cluster. The agent takes it from the desired state.
+    pub identity: Option<HostIdentity>,
     /// Processors by their own means (KVM), or emulated.
     pub accelerated: bool,
     /// Each server has a folder in this one, for the text of its console.
@@ -98,7 +101,11 @@ pub fn source(storage: &Storage, image: &str, source: Option<&DiskSource>) -> So
             (&rbd.user, rbd_secret(storage, rbd).secret.uuid, monitors)
         }
     };
-    Source::Rbd(Rbd { image: image.to_owned(), user: user.clone(), secret, monitors: monitors.clone() })
+
+    let is_elsewhere = matches!(source, Some(DiskSource::Rbd(RbdSource { cluster: Some(_), .. })));
+    let identity = storage.identity.filter(|_| !is_elsewhere);
+    let user = identity.map_or_else(|| user.clone(), |identity| identity.login(user));
+    Source::Rbd(Rbd { image: image.to_owned(), user, secret, monitors: monitors.clone() })
 }
 
 pub fn disk(storage: &Storage, d: &Disk) -> xml::Disk {

@@ -13,6 +13,7 @@ use crate::record::RecordKeeper;
 use agent_core::Closing;
 use anyhow::{Context, anyhow, bail};
 use host_state::cpu::Processor;
+use host_state::identity::IdentityStage;
 use host_state::sequence::Sequence;
 use host_state::source::Credential;
 use host_state::{AgentReport, BalancerReport, DesiredHostState, Facts, ObservedServer, Reply, TpmReport};
@@ -54,6 +55,8 @@ pub struct PendingReport {
     balancers: BTreeMap<String, BalancerReport>,
     /// As [`AgentReport::has_booted`].
     has_booted: bool,
+    /// As [`AgentReport::identity_stage`].
+    pub identity_stage: Option<IdentityStage>,
 }
 
 impl PendingReport {
@@ -205,6 +208,7 @@ pub async fn report_loop(
                     || has_cpus
                     || !pending.tpms.is_empty()
                     || !pending.balancers.is_empty()
+                    || pending.identity_stage.is_some()
             });
             drop(timeout(host_state::sync::HEARTBEAT_INTERVAL, any).await);
         } else if !has_address {
@@ -238,6 +242,7 @@ pub async fn report_loop(
             balancers: some_balancers(&pending.borrow(), &mut last_balancer),
             has_lost_storage: record.has_lost_storage(),
             has_booted: pending.borrow().has_booted,
+            identity_stage: pending.borrow().identity_stage,
         };
 
         // A large report leaves little of the body.
@@ -281,6 +286,7 @@ pub async fn report_loop(
             pending.balancers.retain(|id, report| agent_report.balancers.get(id) != Some(report));
             pending.wired.take_if(|wired| wiring.as_ref() == Some(wired));
             pending.has_booted = false;
+            pending.identity_stage.take_if(|stage| agent_report.identity_stage == Some(*stage));
         });
         Ok(())
     })

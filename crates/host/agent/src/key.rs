@@ -3,6 +3,7 @@
 use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use host_state::identity::HostIdentity;
 use libvirt::core::{Hidden, Secret, SecretKind};
 use sha2::{Digest, Sha256};
 use std::path::Path;
@@ -23,6 +24,17 @@ pub fn conf(ceph_conf: &Path) -> anyhow::Result<rados::Conf> {
     let conf = rados::Conf::new(USER, "ceph")?;
     conf.read_file(Some(&ceph_conf.display().to_string()))?;
     Ok(conf)
+}
+
+/// The same under a host's identity, which no keyring names.
+pub fn conf_as(ceph_conf: &Path, identity: HostIdentity) -> anyhow::Result<rados::Conf> {
+    let own = rados::Conf::new(&identity.login(USER), "ceph")?;
+    own.read_file(Some(&ceph_conf.display().to_string()))?;
+    if let Some(key) = conf(ceph_conf)?.key()? {
+        own.set("key", &key.to_base64())?;
+    }
+
+    Ok(own)
 }
 
 /// Reads the key from the keyring that a `ceph.conf` names. libvirt keeps it in memory only.

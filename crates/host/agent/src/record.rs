@@ -1,12 +1,13 @@
 //! [`RecordKeeper`]: the agent's own client of the storage. It renews the host's [`record`], and learns there
-//! what the cloud cannot say: that the host is fenced, that the cloud is superseded, and at which address the
-//! monitors see the host.
+//! what the cloud cannot say: that the host is fenced, that the cloud is superseded, at which address the
+//! monitors see the host, and whether they know identities of hosts.
 
 use crate::cloud::Cloud;
 use crate::isolation::Isolation;
 use crate::key;
 use agent_core::{RenewalOutcome, Renewals};
 use host_state::Storage;
+use host_state::identity::{HostIdentity, IdentityStage};
 use host_state::incarnation::{Incarnation, OWNER_XATTR};
 use host_state::record::{self, AgentState, HostRecord, RadosObject};
 use rados::{ConnectError, Errno, Local, OsdFlags, Pool, Rados, fence};
@@ -19,6 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+use types::EntityName;
 
 /// The storage has so long for one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
@@ -32,6 +34,9 @@ const FIRST_LOGIN: Duration = Duration::from_secs(3);
 const LAST_RENEWAL: Duration = Duration::from_secs(1);
 /// Between two reads of the owner record. All hosts read the same object.
 const OWNER_INTERVAL: Duration = Duration::from_secs(10);
+/// The pause after the monitors have not known the host's identity. It doubles, since Ceph's never will.
+const IDENTITY_PAUSE: Duration = Duration::from_secs(30);
+const IDENTITY_PAUSE_MAX: Duration = Duration::from_secs(3600);
 
 /// What a host needs of the cloud's owner record.
 #[derive(Deserialize)]
@@ -55,20 +60,31 @@ fn address_of(client: &Local) -> Option<IpAddr> {
     client.addrs().0.iter().find_map(|addr| Some(addr.sock?.ip())).filter(|ip| !ip.is_unspecified())
 }
 
+fn identity_of(client: &Local) -> Option<HostIdentity> {
+    HostIdentity::of_client(EntityName::client(client.global_id()))
+}
+
 async fn open(client: &Local, object: &RadosObject) -> Result<Pool<Local>, Errno> {
     let pool = Pool::open(client.clone(), &object.pool).await?;
     Ok(Pool { flags: OsdFlags::FULL_TRY, timeout: Some(REQUEST_TIMEOUT), ..pool })
 }
 
 /// Logs in at the monitors that the guests use.
-async fn log_in(ceph_conf: &Path, storage: &Storage) -> anyhow::Result<Result<Local, ConnectError>> {
+async fn log_in(
+    ceph_conf: &Path,
+    storage: &Storage,
+    identity: Option<HostIdentity>,
+) -> anyhow::Result<Result<Local, ConnectError>> {
     let address = |(host, port): &(String, u16)| match host.parse() {
         Ok(ip) => SocketAddr::new(ip, *port).to_string(),
         Err(_) => format!("{host}:{port}"),
     };
     let monitors: Vec<String> = storage.monitors.iter().map(address).collect();
 
-    let conf = key::conf(ceph_conf)?;
+    let conf = match identity {
+        Some(identity) => key::conf_as(ceph_conf, identity)?,
+        None => key::conf(ceph_conf)?,
+    };
     conf.set("mon_host", &monitors.join(","))?;
     conf.set("client_mount_timeout", &LOGIN_TIMEOUT.as_secs().to_string())?;
     Ok(Local::connect(&conf).await)
@@ -110,10 +126,14 @@ impl RecordKeeper {
     }
 
     /// Never ends. It begins when a cloud of format level 5 has named the storage.
-    pub async fn run(self: Rc<Self>) {
+    pub async fn run(self: Rc<Self>, accept_identity: impl FnOnce()) {
         let Some(ceph_conf) = &self.ceph_conf else { return std::future::pending().await };
         drop(self.storage.subscribe().wait_for(Option::is_some).await);
-        tokio::join!(self.renew_for_ever(ceph_conf), self.watch_owner());
+        tokio::join!(
+            self.renew_for_ever(ceph_conf),
+            self.watch_owner(),
+            self.try_identity(ceph_conf, accept_identity)
+        );
     }
 
     /// Notes in the record that the agent was told to stop. The cloud then takes its host for no frozen one.
@@ -167,10 +187,13 @@ impl RecordKeeper {
     /// An error is a refusal, or a fault of the configuration.
     async fn renew(&self, ceph_conf: &Path) -> anyhow::Result<RenewalOutcome> {
         let storage = self.storage();
-        let known = self.client.borrow().clone();
+
+        // Under the guests' identity, so that their fence is its own.
+        let identity = storage.identity.and_then(|identity| identity.at(IdentityStage::Accepted));
+        let known = self.client.borrow().clone().filter(|client| identity_of(client) == identity);
         let client = match known {
             Some(client) => client,
-            None => match log_in(ceph_conf, &storage).await? {
+            None => match log_in(ceph_conf, &storage, identity).await? {
                 Err(ConnectError::TimedOut(_)) if storage.host_record.is_some() => {
                     return Ok(RenewalOutcome::NoAnswer);
                 }
@@ -199,13 +222,40 @@ impl RecordKeeper {
     async fn blocklisted(&self, client: &Local) -> RenewalOutcome {
         drop(timeout(REQUEST_TIMEOUT, client.await_map(None)).await);
 
-        let entry = address_of(client).map(|address| format!("{}/0", SocketAddr::new(address, 0)));
-        if entry.is_some_and(|entry| fence::end(&client.map(), &entry).is_some()) {
+        let addresses = address_of(client).into_iter().chain(identity_of(client).map(HostIdentity::address));
+        let mut entries = addresses.map(|address| format!("{}/0", SocketAddr::new(address, 0)));
+        if entries.any(|entry| fence::end(&client.map(), &entry).is_some()) {
             return RenewalOutcome::Fenced;
         }
 
         self.client.send_replace(None);
         RenewalOutcome::Answered
+    }
+
+    /// Accepts the identity that the cloud offers, as soon as the monitors put it into a global id.
+    async fn try_identity(&self, ceph_conf: &Path, accept_identity: impl FnOnce()) {
+        let mut pause = IDENTITY_PAUSE;
+        loop {
+            let has_offer =
+                |storage: &Option<Storage>| storage.as_ref().is_some_and(|s| s.identity.is_some());
+            drop(self.storage.subscribe().wait_for(has_offer).await);
+
+            let storage = self.storage();
+            let Some(offer) = storage.identity else { continue };
+            if offer.stage > IdentityStage::Offered {
+                return;
+            }
+
+            let identity = offer.at(IdentityStage::Offered);
+            if let Ok(Ok(client)) = log_in(ceph_conf, &storage, identity).await
+                && identity_of(&client) == identity
+            {
+                return accept_identity();
+            }
+
+            sleep(pause).await;
+            pause = IDENTITY_PAUSE_MAX.min(2 * pause);
+        }
     }
 
     /// A former member that cannot reach the storage never learns of its successor. Its hosts do, here.

@@ -25,6 +25,7 @@ use agent_core::{Agent, Storage};
 use anyhow::Context;
 use host_state::DesiredHostState;
 use host_state::cpu::Processor;
+use host_state::identity::IdentityStage;
 use hostnet::Watch;
 use libvirt::Address;
 use libvirt::core::{Fault, MigrationStep, Outcome, Report, Secret, Ticket, VirtCommand};
@@ -68,6 +69,8 @@ struct Shell {
     last: Ticket,
     cpus: CpuWatch,
     tpms: Tpms,
+    /// The cloud does not know yet that all guests have the host's identity.
+    owes_identity: bool,
     peers: Peers,
     pending: watch::Sender<PendingReport>,
 }
@@ -196,6 +199,14 @@ impl Shell {
         }
     }
 
+    fn report_identity(&mut self) {
+        if self.owes_identity && self.agent.is_identity_complete() {
+            self.owes_identity = false;
+            tracing::info!("all guests of this host have its identity in the storage");
+            self.pending.send_modify(|pending| pending.identity_stage = Some(IdentityStage::Complete));
+        }
+    }
+
     fn peer_event(&mut self, event: PeerEvent) {
         let now = self.began.elapsed();
         match event {
@@ -210,6 +221,8 @@ impl Shell {
         if let Some(new) = &desired.storage {
             (self.storage.user, self.storage.monitors) = (new.user.clone(), new.monitors.clone());
             self.agent.set_storage(self.storage.clone());
+            self.owes_identity =
+                new.identity.is_some_and(|identity| identity.stage == IdentityStage::Accepted);
         }
 
         // No domain can be defined before the cloud has named the monitors. It sends the whole desired state
@@ -336,6 +349,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         last: CPU_MODELS,
         cpus: CpuWatch::default(),
         tpms: Tpms::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
+        owes_identity: false,
         peers: peers.clone(),
         pending: pending.clone(),
     };
@@ -375,7 +389,11 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let isolation = Isolation::new(cloud.clone(), folder.peers());
     let record =
         RecordKeeper::new(flags.ceph_conf.filter(|_| !flags.is_fake), cloud.clone(), isolation.clone());
-    tasks.spawn_local(record.clone().run());
+    let accept_identity = {
+        let pending = pending.clone();
+        move || pending.send_modify(|pending| pending.identity_stage = Some(IdentityStage::Accepted))
+    };
+    tasks.spawn_local(record.clone().run(accept_identity));
     let addresses = CephAddresses::new(cloud.clone(), record.clone(), flags.is_fake);
     tasks.spawn_local(cloud_sync::listen(
         poll,
@@ -400,6 +418,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         shell.submit_commands();
         shell.query_cpus();
         shell.report_changes();
+        shell.report_identity();
 
         let wake_at = shell.agent.wake_at(shell.began.elapsed());
         let wake_at = shell.began + shell.tpms.due().map_or(wake_at, |due| due.min(wake_at));

@@ -13,6 +13,7 @@ pub mod diagnostics;
 pub mod disk_copy;
 pub mod drive;
 pub mod hardware;
+pub mod identity;
 pub mod incarnation;
 pub mod metadata;
 pub mod migration;
@@ -76,6 +77,9 @@ pub struct Storage {
     /// The object that names the [`incarnation`] which owns the storage. From format level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_record: Option<record::RadosObject>,
+    /// From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<identity::Identity>,
 }
 
 /// A server as it should be on its host.
@@ -350,6 +354,9 @@ pub struct AgentReport {
     /// level 5 ignores it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_booted: bool,
+    /// The stage that the host is ready for, if that is beyond [`Storage::identity`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity_stage: Option<identity::IdentityStage>,
 }
 
 /// A host.

@@ -349,7 +349,7 @@ impl Shell {
     fn peer_of(role: Role, conn: &Connection, who: Option<&AuthedPeer>) -> Peer {
         Peer {
             role,
-            entity: who.map_or_else(String::new, |p| p.entity.clone()),
+            entity: who.map_or_else(String::new, |p| login::user_of(p).to_owned()),
             global_id: who.map_or(0, |p| p.global_id),
             name: conn.peer_name(),
             addrs: conn.peer_addrs(),

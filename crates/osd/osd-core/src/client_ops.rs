@@ -11,6 +11,7 @@ use messages::{MOsdOp, MOsdOpReply, Message};
 use objstore::ObjectStore;
 use pg::{ClientOp, ClusterMap, PgEvent};
 use std::sync::Arc;
+use types::host_identity::is_fenced;
 use types::osdmap::OsdMap;
 use types::{EntityType, Epoch, Errno, HObject, PgId, SpgId, Utime};
 
@@ -135,7 +136,8 @@ impl OsdCore {
     /// The checks that both paths share, for an op whose map we have.
     fn admit(&self, pgid: SpgId, op: &ClientOp) -> Result<(), Refusal> {
         // The blocklist also fences a replaced MDS or manager. OSDs read from each other whatever it says.
-        if self.map.is_blocklisted(&op.addr) && !self.is_osd_session(op.session) {
+        let is_fenced = is_fenced(op.reqid.name, &op.addr, |addr| self.map.is_blocklisted(addr));
+        if is_fenced && !self.is_osd_session(op.session) {
             return Err(Refusal::Error(Errno::ESHUTDOWN));
         }
 

@@ -16,6 +16,7 @@ use denc::{Encoder, Features};
 use messages::MWatchNotify;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use types::host_identity::is_fenced;
 use types::{EntityAddr, EntityName, Errno, HObject, Utime};
 
 /// `CEPH_WATCH_EVENT_*`.
@@ -128,7 +129,7 @@ impl WatchRegistry {
         for (key, w) in &info.watchers {
             if self.objects.get(oid).is_none_or(|o| !o.contains_key(key)) {
                 self.add(oid, *key, w);
-                if blocklisted(&w.addr) {
+                if is_fenced(key.1, &w.addr, blocklisted) {
                     self.expire(now, oid.clone(), *key, &mut out);
                 } else {
                     self.set_deadline(oid, *key, Some(after(now, w.timeout_secs.into())));
@@ -442,7 +443,7 @@ impl WatchRegistry {
         let mut out = Vec::new();
         let mut hit = Vec::new();
         for (oid, o) in &self.objects {
-            for (key, _) in o.iter().filter(|(_, w)| blocklisted(&w.addr)) {
+            for (key, _) in o.iter().filter(|((_, client), w)| is_fenced(*client, &w.addr, blocklisted)) {
                 hit.push((oid.clone(), *key));
             }
         }

@@ -16,6 +16,7 @@ use objstore::Fetch;
 use osd_ops::CopyResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use types::host_identity::is_fenced;
 use types::{EntityType, Errno, HObject};
 
 /// So many operations of a queue start their reads before their turn.
@@ -75,7 +76,8 @@ impl Pg {
     }
 
     fn is_blocklisted(&self, op: &ClientOp) -> bool {
-        op.reqid.name.kind != EntityType::OSD && self.map.is_blocklisted(&op.addr)
+        let client = op.reqid.name;
+        client.kind != EntityType::OSD && is_fenced(client, &op.addr, |addr| self.map.is_blocklisted(addr))
     }
 
     /// Runs a request whose turn it is. True when it waits.

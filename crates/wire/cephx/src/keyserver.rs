@@ -358,6 +358,11 @@ pub trait MonAuthDb {
     /// A global id that nobody had before; `None` while none can be given (no quorum).
     fn new_global_id(&self) -> Option<u64>;
 
+    /// The same for this login.
+    fn new_global_id_for(&self, _name: &AuthName) -> Option<u64> {
+        self.new_global_id()
+    }
+
     /// A principal logged in with its pending key, which is to replace its key now (`MMonUsedPendingKeys` of
     /// Ceph 17).
     fn pending_key_used(&self, name: &AuthName, key: &CryptoKey);

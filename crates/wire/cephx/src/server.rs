@@ -144,7 +144,7 @@ impl MonAuthenticator {
 
     fn begin(&self, name: AuthName, claimed: u64) -> Result<Login, i32> {
         let global_id = match claimed {
-            0 => self.db.new_global_id().ok_or(Errno::EAGAIN.negated())?,
+            0 => self.db.new_global_id_for(&name).ok_or(Errno::EAGAIN.negated())?,
             id => id,
         };
         Ok(Login { name, global_id, reclaim: claimed != 0, challenge: self.new_challenge() })

@@ -42,6 +42,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/guest_life", "host cloud", 180, 1.0),
     ("cloud/hardware", "host cloud", 120, 0.8),
     ("cloud/holders", "cloud ops gateway host", 200, 1.0),
+    ("cloud/host_failure", "cloud host osd mon", 300, 0.4),
     ("cloud/imports", "cloud host", 20, 0.4),
     ("cloud/installed", "tools cloud host web", 215, 0.5),
     ("cloud/interruptions", "cloud host ops", 480, 0.7),

@@ -4,7 +4,7 @@
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
 //! to the leader, and into the log if they change anything.
 
-use super::{failure, scheduler};
+use super::{failure, identity, scheduler};
 use crate::actions::tasks;
 use crate::guests::{crashes, guest};
 use crate::hardware::cpu;
@@ -157,6 +157,10 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     cpu::handle_report(state, &host.name, &report);
+    if let Some(stage) = report.identity_stage {
+        identity::handle_report(state, &host, stage);
+    }
+
     let now = Timestamp::from(ctx.now);
     let is_fencing = state.compute.is_fencing(&host.name);
     let has_changed = report.host.is_some() && report.host != host.facts;

@@ -1,7 +1,7 @@
 //! A host's desired state: whole for agents of release adac8ea, and in parts ([`host_state::sync`]).
 
 use super::agents::{self, body, host};
-use super::{fence, logins};
+use super::{fence, identity, logins};
 use crate::hardware::cpu;
 use crate::migration::live_migration;
 use crate::other_services;
@@ -53,6 +53,7 @@ fn storage(ctx: &Ctx<'_>, state: &State, host: &Host) -> Option<Storage> {
         user: HOST_USER.to_owned(),
         host_record: fence::record_object(state, host).map(object),
         owner_record: (state.level() >= CloudLevel::V5).then(owner).map(object),
+        identity: identity::of(state, host),
     })
 }
 

@@ -265,7 +265,7 @@ impl Check<'_> {
         let has_failed = countdown.is_some_and(|countdown| countdown.to_fence.is_zero());
         match state.compute.fences.get(name).cloned() {
             Some(mut fence) if fence.phase >= Phase::Raising => {
-                fence.restarts |= has_failed && fence.addresses.is_some();
+                fence.restarts |= has_failed && fence.target(&None).is_some();
                 fence.restarts &= self.options.enabled;
 
                 let is_heard = self.hosts.has_heartbeat_within(self.now, name, LATE);

@@ -4,17 +4,17 @@
 //! - A server gets a new host only behind a [`Hold`], or when its old host is fenced in each cluster
 //!   that has a disk of it.
 //! - A fenced host is told only to destroy its domains, and has no ports, routers or tunnels.
-//! - Its addresses stay on the blocklist until it has destroyed them all, and [`DRAIN`] has passed.
+//! - It stays on the blocklist until it has destroyed them all, and [`DRAIN`] has passed.
 //!
 //! [`Hold`]: cloud_state::compute::Hold
 
-use super::agents;
+use super::{agents, identity};
 use crate::actions::tasks;
 use crate::migration::{evacuate, live_migration};
 use crate::other_services;
 use cloud_state::compute::{
-    CephAddresses, CephAddressesBy, ClusterFence, DiskJob, Fence, FenceJob, FencePhase as Phase, HoldsBy,
-    Host, HostFaultKind, HostProbe, Leftover, ProbeReason, Server, ServersBy, Step, Tables,
+    CephAddresses, CephAddressesBy, ClusterFence, DiskJob, Fence, FenceJob, FencePhase as Phase, FenceTarget,
+    HoldsBy, Host, HostFaultKind, HostProbe, Leftover, ProbeReason, Server, ServersBy, Step, Tables,
 };
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
@@ -105,14 +105,17 @@ pub fn enter(state: &mut State, fence: Fence, phase: Phase, now: Timestamp) {
 pub fn suspect(state: &mut State, host: &str, now: Timestamp) {
     let own = own_addresses(&state.compute, host);
     let addresses = own.clone().ok();
-    let error = own.err();
-    if state.compute.fences.get(host).is_none_or(|fence| fence.addresses != addresses) {
+    let identity = identity::complete(&state.compute, host);
+    let last_error = own.err().filter(|_| identity.is_none());
+
+    let is_same = |fence: &Fence| fence.addresses == addresses && fence.identity == identity;
+    if !state.compute.fences.get(host).is_some_and(is_same) {
         let host = host.to_owned();
         let phase = Phase::Suspected;
         let clusters = BTreeMap::new();
         save(
             state,
-            Fence { host, phase, since: now, addresses, restarts: false, last_error: error, clusters },
+            Fence { host, phase, since: now, addresses, identity, restarts: false, last_error, clusters },
         );
     }
 }
@@ -125,7 +128,7 @@ pub fn request(state: &mut State, host: &Host, now: Timestamp) {
 
     suspect(state, &host.name, now);
     let Some(fence) = state.compute.fences.get(&host.name).cloned() else { return };
-    if fence.phase == Phase::Unreachable || fence.addresses.is_none() && host.forced_down {
+    if fence.phase == Phase::Unreachable || fence.target(&None).is_none() && host.forced_down {
         raise(state, fence, now);
     } else if let Some(why) = &fence.last_error {
         evacuate::explain_wait(state, &host.name, why, now);
@@ -201,8 +204,8 @@ pub fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) ->
     }
 
     let is_clean = is_back && !has_leftovers(&state.compute, &host);
-    let has_addresses = fence.addresses.as_ref().is_some_and(|addresses| !addresses.is_empty());
-    let drain = if has_addresses { DRAIN } else { Duration::ZERO };
+    let has_entries = fence.target(&None).is_some_and(|target| !target.entries().is_empty());
+    let drain = if has_entries { DRAIN } else { Duration::ZERO };
     let left = drain.saturating_sub(now.since(fence.since));
     match fence.phase {
         Phase::Raised if is_clean => enter(state, fence, Phase::Draining, now),
@@ -222,8 +225,9 @@ pub fn record_object(state: &State, host: &Host) -> Option<Location> {
     (is_needed && is_writable).then(|| pool.locate(format!("host.{}", host.uuid)))
 }
 
-fn probe(state: &State, host: &str, addresses: BTreeSet<IpAddr>) -> HostProbe {
+fn probe(state: &State, host: &str, target: FenceTarget) -> HostProbe {
     let all = &state.compute;
+    let addresses = all.ceph_addresses.get(host).map(|row| row.addresses.clone()).unwrap_or_default();
     let reason = if all.is_fence_awaited(host) {
         let is_here =
             |member: &Member| addresses.contains(&member.api.ip()) || addresses.contains(&member.peer.ip());
@@ -241,7 +245,7 @@ fn probe(state: &State, host: &str, addresses: BTreeSet<IpAddr>) -> HostProbe {
     let disks = images.map(|(image, _)| image).take(PROBED_DISKS_MAX).collect();
 
     let record = all.hosts.get(host).and_then(|host| record_object(state, host));
-    HostProbe { reason, addresses, record, disks }
+    HostProbe { reason, addresses, target, record, disks }
 }
 
 /// The job of a fence for one cluster.
@@ -257,13 +261,16 @@ fn fence_job(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<JobSpe
         },
     };
 
-    let spec = match (phase, fence.addresses.clone()) {
-        (Phase::Suspected, Some(addresses)) => FenceJob::Probe(probe(state, &fence.host, addresses)),
-        (Phase::Raising, Some(addresses)) => FenceJob::Raise(cluster.clone(), addresses),
+    let is_forced = state.compute.hosts.get(&fence.host).is_some_and(|host| host.forced_down);
+    let spec = match (phase, fence.target(cluster)) {
+        (Phase::Suspected, Some(target)) => FenceJob::Probe(probe(state, &fence.host, target)),
+        (Phase::Raising, Some(target)) => FenceJob::Raise(cluster.clone(), target),
+        // The host shares its address, and this cluster knows no identity. Nobody has vouched for the host.
+        (Phase::Raising, None) if fence.identity.is_some() && !is_forced => return None,
         (Phase::Raising, None) => {
             return Some(JobSpec::Disks(DiskJob::Fence(disks(state, &fence.host, cluster))));
         }
-        (Phase::Lifting, addresses) => FenceJob::Lift(cluster.clone(), addresses.unwrap_or_default()),
+        (Phase::Lifting, target) => FenceJob::Lift(cluster.clone(), target.unwrap_or_default()),
         _ => return None,
     };
     Some(JobSpec::Fence(spec))
@@ -343,7 +350,7 @@ pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutco
     match (outcome, fence.phase) {
         // The administrator vouches for the rest.
         (JobOutcome::Failed { again: false, .. }, Phase::Suspected) if is_forced => {
-            raise(state, Fence { addresses: None, ..fence }, now);
+            raise(state, Fence { addresses: None, identity: None, ..fence }, now);
         }
         (JobOutcome::Failed { why, .. }, _) => {
             evacuate::explain_wait(state, &fence.host, why, now);

@@ -342,6 +342,7 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Hal
     state.compute.fences.remove(&h.name);
     state.compute.host_faults.remove(&h.name);
     state.compute.ceph_addresses.remove(&h.name);
+    state.compute.ceph_identities.remove(&h.name);
     state.compute.stamps.remove(&h.name);
     state.compute.host_cpus.remove(&h.name);
     state.compute.hosts.remove(&h.name);

@@ -1,7 +1,8 @@
 //! Compute hosts.
 //!
 //! - `desired`: what a host should have. `agents`: what it reports. `logins`: its iSCSI logins.
-//! - `failure`: when a host counts as failed. `fence`: what happens to it then.
+//! - `failure`: when a host counts as failed. `fence`: what happens to it then. `identity`: the name of its
+//!   guests in a fence.
 //! - `hypervisors`, `aggregates`: hosts as administrators see and group them.
 //! - `scheduler`: the host for a server. `aggregate_specs`: which aggregates a flavor asks for.
 
@@ -12,5 +13,6 @@ pub mod desired;
 pub mod failure;
 pub mod fence;
 pub mod hypervisors;
+pub mod identity;
 pub mod logins;
 pub mod scheduler;

@@ -7,6 +7,7 @@ use crate::storage::ClusterId;
 use crate::table::Row;
 use crate::timestamp::Timestamp;
 use core::net::IpAddr;
+use host_state::identity::{HostIdentity, Identity};
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,22 @@ pub enum CephAddressesBy {
 
 impl IndexKey<CephAddresses> for CephAddressesBy {}
 
+/// The identity of a host that has accepted one. It stays for as long as the host does.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct CephIdentity {
+    pub host: String,
+    pub identity: Identity,
+}
+
+impl Row for CephIdentity {
+    const PREFIX: &'static str = "compute/ceph-identity/";
+    const SINCE: CloudLevel = CloudLevel::V5;
+
+    fn key(&self) -> String {
+        self.host.clone()
+    }
+}
+
 types::string_enum! {
     /// The phases of a [`Fence`], in their order. The first two can be called off; the others cannot.
     FencePhase {
@@ -64,8 +81,12 @@ pub struct Fence {
     pub phase: FencePhase,
     /// When the phase began.
     pub since: Timestamp,
-    /// The addresses to blocklist. Without them only the clients of the servers' disks are.
+    /// The addresses to blocklist where the identity has no effect. Without either, only the clients of the
+    /// servers' disks are.
     pub addresses: Option<BTreeSet<IpAddr>>,
+    /// The number of the identity that all its guests have. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<u32>,
     /// Its servers start elsewhere without a request.
     pub restarts: bool,
     /// The reason why the phase does not end.
@@ -81,6 +102,15 @@ pub struct Fence {
 pub struct ClusterFence {
     /// The servers that wait. None once the host is blocklisted there.
     pub waiting: BTreeSet<String>,
+}
+
+impl Fence {
+    /// What stands for all of the host's guests in a cluster, if anything does.
+    pub fn target(&self, cluster: &ClusterId) -> Option<FenceTarget> {
+        let identity = self.identity.filter(|_| cluster.is_none()).map(HostIdentity::new);
+        let addresses = self.addresses.clone();
+        (identity.is_some() || addresses.is_some()).then_some(FenceTarget { identity, addresses })
+    }
 }
 
 impl Row for Fence {
@@ -122,16 +152,31 @@ pub enum HoldsBy<'a> {
 
 impl IndexKey<Hold> for HoldsBy<'_> {}
 
+/// The two ways to blocklist a host's guests. The identity is better, but Ceph's own OSDs ignore it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FenceTarget {
+    pub identity: Option<HostIdentity>,
+    /// Unless another host has one of them.
+    pub addresses: Option<BTreeSet<IpAddr>>,
+}
+
+impl FenceTarget {
+    /// Each address that the blocklist may have for it.
+    pub fn entries(&self) -> BTreeSet<IpAddr> {
+        self.addresses.iter().flatten().copied().chain(self.identity.map(HostIdentity::address)).collect()
+    }
+}
+
 /// Work in Ceph for a [`Fence`]. Each job can run twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FenceJob {
-    /// Succeeds if the host has failed, and its addresses can be blocklisted. It fails for good if the host
-    /// must be spared: by [`HostProbe::objection`], or because the leader or Ceph's OSDs have one of them.
+    /// Succeeds if the host has failed, and can be blocklisted. It fails for good if the host must be spared:
+    /// by [`HostProbe::objection`], or because it needs a fence of addresses that others have, too.
     Probe(HostProbe),
-    /// The addresses are blocklisted in a cluster, and its OSDs know it.
-    Raise(ClusterId, BTreeSet<IpAddr>),
+    /// The host's guests are blocklisted in a cluster, and its OSDs know it.
+    Raise(ClusterId, FenceTarget),
     /// They are not.
-    Lift(ClusterId, BTreeSet<IpAddr>),
+    Lift(ClusterId, FenceTarget),
 }
 
 impl FenceJob {

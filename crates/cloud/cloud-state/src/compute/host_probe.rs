@@ -1,5 +1,6 @@
 //! [`HostProbe`]: the signs of life that are sought before a host is fenced, and the verdict on them.
 
+use super::fence::FenceTarget;
 use crate::storage::Location;
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -13,7 +14,7 @@ pub enum ProbeReason {
     NoStorage,
     /// An administrator evacuates it, and its agent has not destroyed the guest.
     Evacuation {
-        /// A member of the cloud runs there, which the fence would shut out, too.
+        /// A member of the cloud runs there, which a fence of addresses would shut out, too.
         has_member: bool,
     },
 }
@@ -59,7 +60,9 @@ pub struct HostSigns {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostProbe {
     pub reason: ProbeReason,
+    /// Where its machine answers. Other hosts may have the same addresses.
     pub addresses: BTreeSet<IpAddr>,
+    pub target: FenceTarget,
     /// The pool and the object of its record.
     pub record: Option<Location>,
     /// Images that its running guests have open.
@@ -70,7 +73,9 @@ impl HostProbe {
     /// False if the verdict does not depend on the record and the watches.
     pub fn needs_storage(&self, machine_answers: bool) -> bool {
         match self.reason {
-            ProbeReason::Evacuation { has_member } => has_member && machine_answers,
+            ProbeReason::Evacuation { has_member } => {
+                has_member && machine_answers && self.target.identity.is_none()
+            }
             ProbeReason::Silence | ProbeReason::NoStorage => true,
         }
     }
@@ -127,7 +132,13 @@ mod tests {
         watches: &[WatchSign],
     ) -> bool {
         let object = Storage::default().disks.pool.locate("host");
-        let probe = HostProbe { reason, addresses: BTreeSet::new(), record: Some(object), disks: Vec::new() };
+        let probe = HostProbe {
+            reason,
+            addresses: BTreeSet::new(),
+            target: FenceTarget::default(),
+            record: Some(object),
+            disks: Vec::new(),
+        };
         probe.objection(&HostSigns { machine_answers, record, watches: watches.to_vec() }).is_none()
     }
 

@@ -35,6 +35,8 @@ crate::table::tables! {
         leftovers: Leftover,
         /// From where hosts reach Ceph.
         ceph_addresses: CephAddresses,
+        /// Under which names their guests do.
+        ceph_identities: super::fence::CephIdentity,
         /// Hosts that are silent, or have lost the storage.
         host_faults: super::host_fault::HostFault,
         /// Hosts that are fenced, or about to be.

@@ -11,7 +11,7 @@ use rbd_core::{header, names};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
-use types::{EntityName, Errno, OsdMap};
+use types::{EntityAddr, EntityName, Errno, OsdMap};
 
 /// Blocklists all other clients of an image. The image's next writer breaks their lock.
 ///
@@ -68,16 +68,16 @@ pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fai
     }
 }
 
-/// True if a client at one of these addresses watches an image. With a time it must also answer a notify.
+/// True if a client of some host watches an image. With a time it must also answer a notify.
 pub async fn client_lives<R: Host>(
     pool: &Pool<R>,
     name: &str,
-    addresses: &BTreeSet<IpAddr>,
+    is_of_host: impl Fn(EntityName, &EntityAddr) -> bool,
     notify: Option<Duration>,
 ) -> Result<bool, Errno> {
     let header = names::header(&id(pool, name).await?.ok_or(Errno::ENOENT)?);
     let mut watchers = pool.watchers(header.clone()).await?;
-    watchers.retain(|watcher| watcher.addr.sock.is_some_and(|sock| addresses.contains(&sock.ip())));
+    watchers.retain(|watcher| is_of_host(watcher.name, &watcher.addr));
 
     let Some(time) = notify.filter(|_| !watchers.is_empty()) else { return Ok(!watchers.is_empty()) };
 

@@ -1,7 +1,9 @@
-//! Fences whole hosts in Ceph. A blocklist entry with the nonce 0 stands for all clients at its address.
+//! Fences whole hosts in Ceph. A blocklist entry with the nonce 0 stands for all clients at its address,
+//! or for all guests of a host if that is the address of its identity.
 
 use super::Fail;
 use bytes::Bytes;
+use cloud_core::compute::FenceTarget;
 use futures_util::future::join_all;
 use rados::Local;
 use rados_core::fence::{self, FenceError};
@@ -49,22 +51,44 @@ fn check_not_leader(rados: &Local, addresses: &BTreeSet<IpAddr>) -> Result<(), F
     }
 }
 
-/// True for an OSD that goes on beside a blocklist entry for its host. Ours apply the blocklist only to
-/// clients, and so do the monitors. Ceph's OSDs refuse each other's requests by it.
-async fn ignores_blocklist(rados: &Local, osd: OsdId) -> bool {
+async fn is_ours(rados: &Local, osd: OsdId) -> bool {
     let command = serde_json::json!({"prefix": "osd metadata", "id": osd.0, "format": "json"});
     let response = monitors::command(rados, &command.to_string(), Bytes::new()).await;
     let metadata: serde_json::Value = serde_json::from_slice(&response.output).unwrap_or_default();
     metadata["osd_objectstore"] == "loligo"
 }
 
-/// The same for one of Ceph's OSDs that is not marked down within some seconds.
+/// The target without its identity, if an OSD might ignore that. One that is down may return.
+pub async fn effective(rados: &Local, target: FenceTarget) -> Result<FenceTarget, Fail> {
+    if target.identity.is_none() {
+        return Ok(target);
+    }
+
+    let response =
+        monitors::command(rados, r#"{"prefix":"osd metadata","format":"json"}"#, Bytes::new()).await;
+    let all: Vec<serde_json::Value> = serde_json::from_slice(&response.output)
+        .map_err(|_| Fail::later(format!("the monitors do not describe the OSDs: {}", response.text)))?;
+
+    // An OSD that has never booted has no metadata, and no data either.
+    let is_cephs =
+        |osd: &serde_json::Value| osd["osd_objectstore"].as_str().is_some_and(|store| store != "loligo");
+    Ok(FenceTarget { identity: target.identity.filter(|_| !all.iter().any(is_cephs)), ..target })
+}
+
+/// The addresses of a target that has no identity.
+fn own_addresses(target: FenceTarget) -> Result<BTreeSet<IpAddr>, Fail> {
+    let why = "it shares its address with another host, and Ceph's own OSDs know no identities";
+    target.addresses.ok_or_else(|| Fail::never(why))
+}
+
+/// Fails for good if one of Ceph's OSDs has one of the addresses, and is not marked down within some seconds.
+/// They refuse each other's requests by the blocklist. Ours apply it only to clients.
 async fn check_no_osd(rados: &Local, addresses: &BTreeSet<IpAddr>, seconds: u32) -> Result<(), Fail> {
     rados.await_map(None).await;
     let map = rados.map();
     for osd in map.osds().filter(|osd| map.is_up(*osd)) {
         let Some(address) = map.addrs(osd).and_then(|all| among(addresses, all)) else { continue };
-        if !ignores_blocklist(rados, osd).await && !goes_down(rados, osd, seconds).await {
+        if !is_ours(rados, osd).await && !goes_down(rados, osd, seconds).await {
             let why = format!("it shares the address {address} with osd.{}, which is up", osd.0);
             return Err(Fail::never(why));
         }
@@ -85,31 +109,38 @@ async fn goes_down(rados: &Local, osd: OsdId, seconds: u32) -> bool {
     !rados.map().is_up(osd)
 }
 
-/// Succeeds if the addresses can be blocklisted. The OSDs of a dead machine get time to be marked down.
+/// Succeeds if an [`effective`] target can be blocklisted. The OSDs of a dead machine get time to be marked
+/// down.
 pub async fn check_can_raise(
     rados: Local,
     user: &str,
-    addresses: BTreeSet<IpAddr>,
+    target: FenceTarget,
     machine_answers: bool,
 ) -> Result<(), Fail> {
+    // A fence cannot be called off. So it is shown first that the monitors take an entry.
+    if let Some(identity) = target.identity {
+        return try_blocklist(&rados, user, identity.address()).await;
+    }
+
+    let addresses = own_addresses(target)?;
     check_not_leader(&rados, &addresses)?;
     check_no_osd(&rados, &addresses, if machine_answers { 0 } else { OSD_DOWN_SECONDS }).await?;
-
-    // A fence cannot be called off. So it is shown first that the monitors take an entry.
     match addresses.first() {
         Some(address) => try_blocklist(&rados, user, *address).await,
         None => Ok(()),
     }
 }
 
-/// Blocklists the addresses. Without `is_probed` it makes sure first that they are the host's alone.
-pub async fn raise(
-    rados: Local,
-    user: &str,
-    addresses: BTreeSet<IpAddr>,
-    is_probed: bool,
-) -> Result<(), Fail> {
-    if !is_probed {
+/// Blocklists a host's identity, or else its addresses. Unless a probe has done that, it makes sure first
+/// that those are the host's alone.
+pub async fn raise(rados: Local, user: &str, target: FenceTarget, is_probed: bool) -> Result<(), Fail> {
+    let target = effective(&rados, target).await?;
+    let addresses = match target.identity {
+        Some(identity) => BTreeSet::from([identity.address()]),
+        None => own_addresses(target.clone())?,
+    };
+
+    if target.identity.is_none() && !is_probed {
         check_not_leader(&rados, &addresses)?;
         check_no_osd(&rados, &addresses, 0).await?;
     }
@@ -119,7 +150,11 @@ pub async fn raise(
             Err(FenceError::EndsEarly(end)) if end >= rados.now() + fence::GUEST_TERM => {}
             result => result.map_err(|error| failure(user, address, error))?,
         }
-        tracing::warn!("all Ceph clients at {address} are blocklisted: their host has failed");
+
+        match target.identity {
+            Some(identity) => tracing::warn!("the guests of host-{identity} are blocklisted as {address}"),
+            None => tracing::warn!("all Ceph clients at {address} are blocklisted: their host has failed"),
+        }
     }
 
     Ok(())

@@ -10,6 +10,7 @@ mod fences;
 mod golden;
 mod guests;
 mod hardware;
+mod identities;
 mod iscsi;
 mod isolation;
 mod ledger;

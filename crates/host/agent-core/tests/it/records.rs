@@ -1,7 +1,7 @@
 //! What the storage knows of each host: the record that its agent renews, and the watches of its guests. The
 //! agent's own [`Renewals`] and the cloud's own [`HostProbe::objection`] judge them.
 
-use crate::world::World;
+use crate::world::{Host, World};
 use agent_core::{RenewalOutcome, Renewals};
 use cloud_core::compute::{HostProbe, HostSigns, RecordSign, WatchSign};
 use cloud_core::storage::Location;
@@ -30,18 +30,26 @@ pub struct Record {
     watched_at: Duration,
 }
 
+/// Hosts may share an address, but not an identity.
+pub fn is_probed(probe: &HostProbe, host: &Host) -> bool {
+    match probe.target.identity {
+        Some(identity) => host.identity == Some(identity),
+        None => probe.addresses.contains(&host.address),
+    }
+}
+
 impl World {
     /// One step of all agents' renewals, and of all guests' watches.
     pub fn renew_records(&mut self) {
         let now = self.now;
         for n in 0..self.hosts.len() {
             let reaches_storage = self.reaches_storage(n);
+            let is_blocklisted = self.entries(n).any(|entry| self.fences.blocklist.contains(&entry));
             let host = &mut self.hosts[n];
             if host.faults.is_frozen() {
                 continue;
             }
 
-            let is_blocklisted = self.fences.blocklist.contains(&host.address);
             let record = &mut host.record;
             if reaches_storage && !is_blocklisted {
                 record.watched_at = now;
@@ -70,7 +78,7 @@ impl World {
 
     /// What a probe that ends now has found.
     pub fn signs(&self, probe: &HostProbe) -> HostSigns {
-        let Some(n) = self.hosts.iter().position(|host| probe.addresses.contains(&host.address)) else {
+        let Some(n) = self.hosts.iter().position(|host| is_probed(probe, host)) else {
             let watches = vec![WatchSign::Lapsed; probe.disks.len()];
             return HostSigns { machine_answers: false, record: RecordSign::Lapsed, watches };
         };

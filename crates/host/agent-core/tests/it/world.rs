@@ -16,6 +16,7 @@ use cloud_core::identity::BootstrapOptions;
 use cloud_core::jobs::{JobOutcome, JobSpec as Job, JobTransition};
 use cloud_core::members::{Command, Member, Response};
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Work, WorkResult, image, volume};
+use host_state::identity::{HostIdentity, IdentityStage};
 use host_state::migration::{Endpoint, PeerResponse, Phase, Role};
 use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
@@ -47,6 +48,8 @@ pub struct Host {
     /// Its guests reach Ceph from here, also while it is cut off from the cloud.
     pub address: IpAddr,
     pub address_report: AddressReport,
+    /// The last one that it was told to use.
+    pub identity: Option<HostIdentity>,
     pub has_power: bool,
     /// As [`AgentReport::has_booted`].
     has_booted: bool,
@@ -151,6 +154,7 @@ fn storage() -> Storage {
         user: "cinder".into(),
         secret: SECRET,
         monitors: vec![("127.0.0.1".into(), 6789)],
+        identity: None,
         accelerated: false,
         consoles: "/tmp".into(),
         client_lib: None,
@@ -215,6 +219,7 @@ impl World {
                 secret,
                 address: fences::address(n),
                 address_report: AddressReport::Due,
+                identity: None,
                 has_power: true,
                 has_booted: false,
                 faults: Faults::default(),
@@ -273,7 +278,7 @@ impl World {
         Response::of(&answer).ok()
     }
 
-    fn event(&mut self, member: usize, event: CloudEvent) {
+    pub fn event(&mut self, member: usize, event: CloudEvent) {
         self.members.event(member, event);
         self.follow_members();
     }
@@ -531,6 +536,7 @@ impl World {
             (0..members::SLOTS).for_each(|member| self.members.run_timer(member, is_tick));
             self.follow_members();
             if is_tick {
+                self.announce_storage();
                 let mut random = [0; 32];
                 self.rng.fill(&mut random);
                 (0..members::SLOTS).for_each(|member| self.event(member, CloudEvent::Tick(random)));
@@ -557,10 +563,9 @@ impl World {
             self.contents.pivot(&from, &to);
         }
 
-        let hosts =
-            self.hosts.iter().enumerate().filter(|(_, h)| !self.fences.blocklist.contains(&h.address));
-        let running: Vec<_> =
-            hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w))).collect();
+        let hosts = self.hosts.iter().enumerate();
+        let guests = hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w)));
+        let running: Vec<_> = guests.filter(|(n, guest)| !self.is_blocklisted(*n, guest)).collect();
         self.writers.check(running.iter().cloned());
 
         let unfenced = running.iter().filter(|(n, w)| !self.writers.fenced.contains(&(*n, w.uuid)));
@@ -738,8 +743,9 @@ impl World {
             .unreported
             .extend(agent.poll_reports().into_iter().map(|observed| (observed.id.clone(), observed)));
 
-        if is_connected && self.report(n) {
-            self.report(n);
+        let identity_stage = self.identity_stage(n, &agent);
+        if is_connected && self.report(n, identity_stage) {
+            self.report(n, identity_stage);
         }
 
         self.hosts[n].agent = Some(agent);
@@ -779,16 +785,19 @@ impl World {
     }
 
     /// Sends a report or a heartbeat. True if the cloud wants it again, in a new session.
-    fn report(&mut self, n: usize) -> bool {
+    fn report(&mut self, n: usize, identity_stage: Option<IdentityStage>) -> bool {
         let host = &mut self.hosts[n];
-        let has_changes =
-            !host.unreported.is_empty() || !host.balancers.unreported.is_empty() || !host.facts_reported;
+        let has_changes = !host.unreported.is_empty()
+            || !host.balancers.unreported.is_empty()
+            || !host.facts_reported
+            || identity_stage.is_some();
         if (has_changes || self.steps.is_multiple_of(TICK)) && host.report_in_flight.is_none() {
             let has_lost_storage = host.record.renewals.as_ref().is_some_and(Renewals::has_lost_storage);
             let changes = AgentReport {
                 sequence: (has_changes || has_lost_storage).then(|| host.sequence.advance()),
                 has_lost_storage,
                 has_booted: host.has_booted,
+                identity_stage,
                 host: (!host.facts_reported).then(|| host.facts.clone()),
                 servers: host.unreported.values().cloned().collect(),
                 balancers: host.balancers.unreported.clone(),
@@ -882,6 +891,7 @@ impl World {
             if desired.network.balancers.is_empty() { Duration::ZERO } else { self.rng.up_to(3 * STEP) };
         self.hosts[n].balancers.desire(self.now + takes, &desired.network.balancers);
         self.hosts[n].desired.clone_from(&desired);
+        self.note_identity(n);
         agent.set_desired(agents_now, desired);
     }
 }

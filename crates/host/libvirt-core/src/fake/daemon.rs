@@ -50,6 +50,8 @@ pub struct Writer {
     pub process: i32,
     /// The disks that it has open.
     pub disks: Vec<String>,
+    /// The users as which it has opened them.
+    pub logins: Vec<String>,
 }
 
 /// Something that a guest does after a while.
@@ -331,7 +333,7 @@ impl Daemon {
     pub(super) fn writers(&self) -> Vec<Writer> {
         let writer = |(uuid, guest): (&Uuid, &Guest)| {
             let live = guest.live.as_ref().filter(|live| !live.is_paused)?;
-            Some(Writer { uuid: *uuid, process: live.id, disks: live.images() })
+            Some(Writer { uuid: *uuid, process: live.id, disks: live.images(), logins: live.logins() })
         };
         self.guests.iter().filter_map(writer).collect()
     }

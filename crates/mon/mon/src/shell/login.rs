@@ -5,17 +5,21 @@ use bytes::Bytes;
 use cephx::crypto::CryptoKey;
 use cephx::keyserver::{EntityAuth, MonAuthDb, RotatingSecrets};
 use cephx::proto::AuthName;
+use levels::StorageLevel;
 use mon_core::MonEvent;
-use msgr::auth::{ServerAuth, ServerStep};
+use msgr::auth::{AuthedPeer, ServerAuth, ServerStep};
 use std::rc::Weak;
-use types::{EntityType, Errno};
+use types::host_identity::HostIdentity;
+use types::{EntityName, EntityType, Errno};
 
 /// The core's auth database, for logins. They happen outside of the core's handling of an event.
 pub(super) struct Db(pub(super) Weak<Shell>);
 
 impl MonAuthDb for Db {
     fn entity(&self, name: &AuthName) -> Option<EntityAuth> {
-        self.0.upgrade()?.core().auth().entity(name)
+        let shell = self.0.upgrade()?;
+        let (user, _) = shell.resolve_login(name);
+        shell.core().auth().entity(&user)
     }
 
     fn rotating(&self, service: u32) -> Option<RotatingSecrets> {
@@ -40,8 +44,16 @@ impl MonAuthDb for Db {
         id
     }
 
+    fn new_global_id_for(&self, name: &AuthName) -> Option<u64> {
+        let id = self.new_global_id()?;
+        let (_, host) = self.0.upgrade()?.resolve_login(name);
+        Some(host.map_or(id, |host| host.global_id(id)))
+    }
+
     fn pending_key_used(&self, name: &AuthName, key: &CryptoKey) {
-        let used = (name.to_string(), EntityAuth::proof_of_use(key));
+        let Some(shell) = self.0.upgrade() else { return };
+        let (user, _) = shell.resolve_login(name);
+        let used = (user.to_string(), EntityAuth::proof_of_use(key));
 
         // (As above.)
         let shell = self.0.clone();
@@ -54,11 +66,30 @@ impl MonAuthDb for Db {
 }
 
 impl Shell {
+    /// The user whose key a login needs, and the compute host that its name adds.
+    pub(super) fn resolve_login(&self, name: &AuthName) -> (AuthName, Option<HostIdentity>) {
+        let core = self.core();
+        let may_name_host = name.kind == EntityType::CLIENT && core.view().mon.level >= StorageLevel::V5;
+
+        match HostIdentity::of_login(&name.id) {
+            Some((user, host)) if may_name_host && core.auth().entity(name).is_none() => {
+                (AuthName::new(name.kind, user), Some(host))
+            }
+            _ => (name.clone(), None),
+        }
+    }
+
     /// The result that a login gets. A monitor that is behind may lack a key that the leader has just given
     /// out, and clients give up at a refusal. So it says `EAGAIN`, which ends the connection unanswered.
     pub(super) fn login_result(&self, result: i32) -> i32 {
         if result == 0 || self.core().can_serve() { result } else { Errno::EAGAIN.negated() }
     }
+}
+
+/// The user whose rights and settings a session has.
+pub(super) fn user_of(peer: &AuthedPeer) -> &str {
+    let has_host = HostIdentity::of_client(EntityName::client(peer.global_id)).is_some();
+    HostIdentity::of_login(&peer.entity).filter(|_| has_host).map_or(&peer.entity, |(user, _)| user)
 }
 
 /// A client's v2 login, whose refusals go through [`Shell::login_result`].

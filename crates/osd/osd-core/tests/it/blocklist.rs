@@ -8,6 +8,7 @@ use osd_core::{Net, OsdConfig, OsdCore, OsdEffect, OsdEvent, Peer, SessionId, Su
 use osd_ops::testing::MemStore;
 use std::sync::Arc;
 use std::time::Duration;
+use types::host_identity::HostIdentity;
 use types::osdmap::NewMap;
 use types::{
     AddrType, EntityAddr, EntityName, EntityType, Epoch, Errno, Fsid, ObjectLocator, OsdId, PgId, PoolId,
@@ -17,18 +18,20 @@ use types::{
 const FEATURES: Features = Features(types::features::SUPPORTED);
 const FSID: Fsid = Fsid([1; 16]);
 
-/// True if a request of this peer is refused, by an OSD whose first map blocklists 192.0.2.0/24.
-fn is_refused(kind: EntityType, address: &str, comes_before_the_map: bool) -> bool {
+/// True if a request of this peer is refused, by an OSD whose first map blocklists 192.0.2.0/24 and host 1.
+fn is_refused(name: EntityName, address: &str, comes_before_the_map: bool) -> bool {
     let (mut map, _) = NewMap::new(FSID, Utime::from_secs(1)).build_incremental(FEATURES);
     let range = EntityAddr::new(AddrType::Cidr, "192.0.2.0:0".parse().unwrap(), 24);
     Arc::make_mut(&mut map.range_blocklist).insert(range, Utime::from_secs(3600));
+    let host = EntityAddr::new(AddrType::Any, "[100::1]:0".parse().unwrap(), 0);
+    Arc::make_mut(&mut map.blocklist).insert(host, Utime::from_secs(3600));
     let maps = [(Epoch(1), map.to_bytes(FEATURES))].into();
     let maps = MOsdMap { fsid: FSID, oldest: Epoch(1), newest: Epoch(1), maps, ..MOsdMap::default() };
 
     let session = SessionId(1);
     let net = Net::Public;
     let peer = Box::new(Peer {
-        name: EntityName::new(kind, 7),
+        name,
         entity: "client.admin".into(),
         addr: EntityAddr::new(AddrType::Any, address.parse().unwrap(), 5),
         features: FEATURES.0,
@@ -67,11 +70,19 @@ fn all_but_osds_are_refused_on_the_blocklist() {
     for kind in [EntityType::CLIENT, EntityType::MDS, EntityType::MGR, EntityType::OSD] {
         for is_early in [false, true] {
             assert_eq!(
-                is_refused(kind, "192.0.2.9:0", is_early),
+                is_refused(EntityName::new(kind, 7), "192.0.2.9:0", is_early),
                 kind != EntityType::OSD,
                 "{kind:?}, {is_early}"
             );
-            assert!(!is_refused(kind, "192.0.3.9:0", is_early));
+            assert!(!is_refused(EntityName::new(kind, 7), "192.0.3.9:0", is_early));
         }
     }
+}
+
+#[test]
+fn the_guests_of_a_fenced_host_are_refused_and_no_other_client_at_its_address() {
+    let guest_of = |host| EntityName::client(HostIdentity::new(host).global_id(7));
+    assert!(is_refused(guest_of(1), "192.0.3.9:0", false));
+    assert!(!is_refused(guest_of(2), "192.0.3.9:0", false));
+    assert!(!is_refused(EntityName::client(7), "192.0.3.9:0", false));
 }

@@ -274,3 +274,20 @@ fn blocklisted_clients_lose_their_watches() {
     let mut load = || h.watches.load_object(now, &obc.oid, &obc.info, &|_| true);
     assert_eq!((load().len(), load().len()), (1, 0), "said once");
 }
+
+#[test]
+fn the_guests_of_a_fenced_host_lose_their_watches() {
+    let host = types::host_identity::HostIdentity::new(1);
+    let is_host = |addr: &EntityAddr| addr.sock.is_some_and(|sock| sock.ip() == host.address());
+
+    let mut h = started();
+    run(&mut h, A, watch(watch_op::WATCH, 1));
+    run(&mut h, host.global_id(B), watch(watch_op::WATCH, 1));
+    let now = h.now;
+    assert_eq!(h.watches.expire_blocklisted(now, &is_host).len(), 1);
+
+    // A new primary has never seen the guest's session.
+    h.watches.clear();
+    let obc = crate::load_object_context(&h.store, h.coll, &Harness::oid("o")).unwrap();
+    assert_eq!(h.watches.load_object(now, &obc.oid, &obc.info, &is_host).len(), 1);
+}

@@ -190,6 +190,12 @@ impl Daemon {
 }
 
 impl super::Live {
+    /// The users that its disks name.
+    pub(super) fn logins(&self) -> Vec<String> {
+        let login = |disk: &Element| Some(disk.child("auth")?.attribute("username")?.to_owned());
+        ObservedDomain::of(&self.xml).devices.iter().filter_map(|device| login(&device.element)).collect()
+    }
+
     /// The images that QEMU really has as disks.
     pub(super) fn images(&self) -> Vec<String> {
         let disks = ObservedDomain::of(&self.xml).devices.into_iter().filter(|d| d.element.name == "disk");
