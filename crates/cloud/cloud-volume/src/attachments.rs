@@ -79,6 +79,7 @@ pub fn connection(
 /// Refuses unless somebody else may have the volume.
 pub fn check_free(state: &State, v: &Volume) -> Result<(), Fault> {
     crate::move_status::check_idle(state, &v.id)?;
+    crate::unchecked::check_closed(&state.volume, &v.id)?;
     let shares = v.multiattach && matches!(v.status, Status::InUse | Status::Reserved | Status::Attaching);
     if v.status == Status::Available || shares {
         // Release 0.3 let an administrator call a volume available that a server has.

@@ -17,6 +17,7 @@
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
 //! - `work`: the jobs of the records, and their ends ([`cloud_state::jobs`]).
 //! - [`half_written`]: volumes whose overwriting in place has not ended.
+//! - `unchecked`: volumes that may be open although a restored cloud takes them for free.
 //! - [`identity`]: which volume an imported image belongs to.
 //! - `sharing`: the RBD features of volumes that several servers may have.
 //! - [`exports`]: attachments by iSCSI.
@@ -66,6 +67,7 @@ mod snapshots;
 mod swap_end;
 mod swaps;
 mod transfers;
+mod unchecked;
 mod volume_types;
 mod volumes;
 mod work;
@@ -90,6 +92,7 @@ pub use servers::{
     readiness, reserve, set_device,
 };
 pub use swaps::begin_swap;
+pub use unchecked::doubt_free_volumes;
 pub use volume_types::begin;
 pub use volumes::VolumeSpec;
 pub use writers::check_settled;

@@ -4,7 +4,7 @@
 //! a job that fails is retried, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
-use crate::{exports, half_written, identity, moves, sharing};
+use crate::{exports, half_written, identity, moves, sharing, unchecked};
 use cloud_state::compute::Imported;
 use cloud_state::feed::Changes;
 use cloud_state::holders::{self, Action};
@@ -167,9 +167,8 @@ pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(state, b)));
     let tags = identity::desired_jobs(state).filter_map(|(id, spec)| job("tag", id, Some(spec)));
     let sweep = job("volumes", "sweep", Some(VolumeJob::Sweep));
-    JobUpdate::All(
-        volumes.chain(snapshots).chain(backups).chain(tags).chain(moves::jobs(all)).chain(sweep).collect(),
-    )
+    let others = tags.chain(moves::jobs(all)).chain(unchecked::jobs(all)).chain(sweep);
+    JobUpdate::All(volumes.chain(snapshots).chain(backups).chain(others).collect())
 }
 
 /// The job that a volume, snapshot or backup wants under this key.
@@ -185,6 +184,7 @@ fn desired_job(state: &State, key: &str) -> Option<VolumeJob> {
 
 /// See [`cloud_state::Service::finished`].
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
+    unchecked::finished(&mut state.volume, job, outcome);
     let jobs::JobSpec::Volume(spec) = &job.spec else { return };
     moves::finished(state, now.into(), job, outcome);
 
@@ -253,6 +253,7 @@ pub fn forget(all: &mut Tables, volume: &str) {
     all.sharing.remove(volume);
     all.exports.remove(volume);
     all.move_results.remove(volume);
+    all.unchecked.remove(volume);
     all.drop_row::<Volume>(volume);
 }
 

@@ -126,6 +126,13 @@ pub fn reincarnate(secret: impl Into<Secrets>, keys: &mut Stored, random: [u8; 3
 
     tables.incarnation.put(new);
     tables.stage(&vault, level, &mut batch);
+
+    if level >= CloudLevel::V5 {
+        let mut volumes = cloud_state::volume::Tables::take(&vault, &mut keys.clone());
+        cloud_volume::doubt_free_volumes(&mut volumes);
+        volumes.stage(&vault, level, &mut batch);
+    }
+
     apply(keys, batch.clone());
     Some(batch)
 }

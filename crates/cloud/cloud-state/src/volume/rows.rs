@@ -65,8 +65,25 @@ crate::table::tables! {
         restores: super::restores::DiskRestore,
         /// Snapshots of all disks of a server.
         server_snapshots: super::server_snapshots::ServerSnapshot,
+        /// Volumes that were free in the backup of a restored cloud, until the storage has confirmed that.
+        unchecked: UncheckedVolume,
         /// One or none: see [`Tables::storage`].
         settings: Storage,
+    }
+}
+
+/// A volume that a guest may have open without the cloud's knowledge.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct UncheckedVolume {
+    pub volume: String,
+}
+
+impl Row for UncheckedVolume {
+    const PREFIX: &'static str = "volume/unchecked/";
+    const SINCE: levels::CloudLevel = levels::CloudLevel::V5;
+
+    fn key(&self) -> String {
+        self.volume.clone()
     }
 }
 

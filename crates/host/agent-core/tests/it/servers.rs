@@ -336,3 +336,32 @@ fn a_shelved_server_takes_its_root_volume_along() {
     w.run(50);
     assert_eq!(w.volumes.len(), 0);
 }
+
+#[test]
+fn a_restored_cloud_attaches_no_volume_that_an_unknown_guest_has_open() {
+    let mut w = World::new(4, 1, FaultProfile::GOOD);
+    flavors(&mut w);
+    w.run(1);
+
+    let server = create(&mut w, "s", "small");
+    let volumes = format!("{}/volumes", volume_root(&mut w));
+    let [free, open] = [(); 2].map(|()| id_of(&w.ok(Post, &volumes, json!({"volume": {"size": 1}}))));
+    settle(&mut w, &server, "ACTIVE");
+    w.run(25);
+
+    w.opened_outside.insert(format!("volumes/volume-{open}"));
+    cloud_core::members::reincarnate(&crate::members::SECRET, w.members.keys(0), [7; 32]).unwrap();
+    w.kill_cloud();
+    w.run(100);
+
+    let path = format!("/compute/v2.1/servers/{server}/os-volume_attachments");
+    let attach =
+        |w: &mut World, id| w.api_request(Post, &path, json!({"volumeAttachment": {"volumeId": id}}));
+    assert_eq!(attach(&mut w, &free).status, 200);
+    let refusal = attach(&mut w, &open).value().to_string();
+    assert!(refusal.contains("the restored cloud does not know"), "{refusal}");
+
+    w.opened_outside.clear();
+    w.run(400);
+    assert_eq!(attach(&mut w, &open).status, 200);
+}

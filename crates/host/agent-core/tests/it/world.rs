@@ -105,6 +105,8 @@ pub struct World {
     pub volumes: BTreeMap<String, u64>,
     /// Those without an exclusive lock.
     pub lockless: std::collections::BTreeSet<String>,
+    /// Images that a client outside the cloud has open, with their pools.
+    pub opened_outside: std::collections::BTreeSet<String>,
     /// Images whose clients were blocklisted, with their pools.
     pub fenced: std::collections::BTreeSet<String>,
     /// The storage answers nothing before this time.
@@ -177,6 +179,7 @@ impl World {
             is_hyperconverged: false,
             volumes: BTreeMap::new(),
             lockless: Default::default(),
+            opened_outside: Default::default(),
             fenced: Default::default(),
             stalled: Duration::ZERO,
             broken: false,
@@ -608,6 +611,11 @@ impl World {
     fn execute(&mut self, job: &Job) -> JobOutcome {
         self.check_job(job);
         match job {
+            Job::Disks(DiskJob::AwaitClosed { images, .. })
+                if images.iter().any(|at| self.opened_outside.contains(&at.to_string())) =>
+            {
+                return JobOutcome::Failed { why: "it is open".into(), again: true };
+            }
             Job::Disks(job) => self.work_on(job),
             Job::Fence(job) => return self.fence(job),
             Job::Volume(volume::VolumeJob::Sweep) => return JobOutcome::Later(Duration::from_secs(300)),
