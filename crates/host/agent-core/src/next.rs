@@ -67,7 +67,7 @@ fn power(storage: &Storage, server: &Server, known: &Known) -> Option<VirtComman
             if !is_defined || known.defined != server.revision {
                 return Some(define());
             }
-            if !server.disk_sources().all(DiskSource::is_ready) {
+            if server.awaits_turn || !server.disk_sources().all(DiskSource::is_ready) {
                 return None;
             }
 

@@ -134,6 +134,9 @@ pub async fn listen(
 
     isolation.await_first_heartbeat().await;
 
+    // The cloud holds guests back for their start order only when it knows of the boot.
+    drop(pending.subscribe().wait_for(|pending| !pending.has_booted).await);
+
     for_ever(async move || {
         let contact = isolation.contact();
         let (desired, mut closing) = tokio::select! {

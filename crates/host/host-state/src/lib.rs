@@ -121,6 +121,9 @@ pub struct Server {
     /// The last [`TpmReport::state`]. From format level 3 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tpm_state: Option<source::Credential>,
+    /// The guest is not started yet, because others come first. From format level 5 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub awaits_turn: bool,
 }
 
 /// A guest's TPM has changed.

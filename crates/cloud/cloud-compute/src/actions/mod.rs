@@ -382,7 +382,7 @@ fn rebuild(
 
     let was_off = s.vm_state == VmState::Stopped;
     if let Some(metadata) = args.metadata {
-        create::check_metadata(ctx, state, metadata.len())?;
+        create::check_metadata(ctx, state, &metadata)?;
         s.metadata = metadata;
     }
 

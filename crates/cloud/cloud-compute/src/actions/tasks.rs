@@ -6,7 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
-use crate::guests::guest;
+use crate::guests::{guest, start_order};
 use crate::hosts::agents;
 use crate::migration::migrations;
 use crate::servers::{formats, history};
@@ -523,8 +523,8 @@ pub fn check_timeouts(state: &mut State, now: Timestamp) {
     let due: Vec<Server> =
         state.compute.servers.by(ServersBy::Deadline).take_while(is_due).cloned().collect();
     for mut s in due {
-        // The holder has a time limit of its own.
-        if waits_for_holder(state, &s)
+        // These waits have time limits of their own.
+        if (waits_for_holder(state, &s) || start_order::awaits_turn(&state.compute, &s))
             && let Some(task) = &mut s.task
         {
             task.since = now;

@@ -2,10 +2,12 @@
 //!
 //! - `guest`, `password`: what a guest is told, and tells. `tpm`: the state of its TPM.
 //! - `consoles`: its serial port and its screen. `diagnostics`: its counters. `crashes`: its crashes.
+//! - `start_order`: when it starts after a failure.
 
 pub mod consoles;
 pub mod crashes;
 pub mod diagnostics;
 pub mod guest;
 pub mod password;
+pub mod start_order;
 pub mod tpm;

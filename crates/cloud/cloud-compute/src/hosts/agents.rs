@@ -6,7 +6,7 @@
 
 use super::{failure, identity, scheduler};
 use crate::actions::tasks;
-use crate::guests::{crashes, guest};
+use crate::guests::{crashes, guest, start_order};
 use crate::hardware::cpu;
 use crate::input::LaxBody;
 use crate::migration::live_migration;
@@ -134,6 +134,7 @@ pub fn desired_server(state: &State, s: &Server) -> host_state::Server {
         },
         migration: None,
         tpm_state: None,
+        awaits_turn: start_order::awaits_turn(&state.compute, s),
     }
 }
 
@@ -162,6 +163,10 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     let now = Timestamp::from(ctx.now);
+    if report.has_booted {
+        start_order::handle_boot(state, &host.name, now);
+    }
+
     let is_fencing = state.compute.is_fencing(&host.name);
     let has_changed = report.host.is_some() && report.host != host.facts;
     let is_back = !host.up && !is_fencing;
@@ -262,6 +267,10 @@ fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &
 
     if let Some(crash) = report.crash {
         crashes::handle_report(state, &server, host, crash, now);
+    }
+
+    if report.power == Power::Running {
+        start_order::handle_running(&mut state.compute, &server, now);
     }
 
     devices(state, now, &mut server, report);

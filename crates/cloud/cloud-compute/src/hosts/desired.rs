@@ -38,6 +38,7 @@ fn gone(l: &Leftover) -> host_state::Server {
         guest: Guest::default(),
         migration: None,
         tpm_state: None,
+        awaits_turn: false,
     }
 }
 

@@ -5,6 +5,7 @@
 
 use super::fence;
 use crate::actions::tasks;
+use crate::guests::start_order;
 use crate::migration::evacuate;
 use crate::other_services;
 use cloud_state::compute::{
@@ -155,6 +156,9 @@ pub fn check(state: &mut State, hosts: &Hosts, options: HostFailure, now: Utime)
     for host in concerned.into_iter().filter_map(|name| all.hosts.get(name)).cloned().collect::<Vec<_>>() {
         check.advance(state, &host);
     }
+
+    evacuate::restart_all(state, now.into());
+    start_order::advance(&mut state.compute, hosts, now);
 }
 
 fn mark_down(state: &mut State, host: &Host, options: HostFailure, now: Timestamp) {

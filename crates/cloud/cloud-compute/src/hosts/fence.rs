@@ -192,17 +192,13 @@ fn release(state: &mut State, host: &str, now: Timestamp) {
     live_migration::host_fenced(state, host, now);
     tasks::without(state, host, now);
     if state.compute.fences.get(host).is_some_and(|fence| fence.restarts) {
-        evacuate::restart_all(state, host, now);
+        evacuate::restart_all(state, now);
     }
 }
 
 /// Takes a fence that can no longer be called off a step further. Gives the time that it must still drain.
 pub fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) -> Duration {
     let host = fence.host.clone();
-    if fence.restarts && fence.phase >= Phase::Raised {
-        evacuate::restart_all(state, &host, now);
-    }
-
     let is_clean = is_back && !has_leftovers(&state.compute, &host);
     let has_entries = fence.target(&None).is_some_and(|target| !target.entries().is_empty());
     let drain = if has_entries { DRAIN } else { Duration::ZERO };

@@ -4,6 +4,7 @@
 use super::migrations;
 use crate::actions::action_steps::check;
 use crate::actions::tasks;
+use crate::guests::start_order;
 use crate::hosts::fence;
 use crate::hosts::scheduler::{RequestSpec, select_host};
 use crate::other_services;
@@ -151,12 +152,25 @@ pub fn can_restart_any(state: &State, host: &str) -> bool {
     servers.any(|s| restart_target(state, s, host, Timestamp::default()).is_some())
 }
 
-/// Gives each server of a fenced host another one, if there is one with capacity. It keeps its desired state,
-/// and a task that is in progress goes on there.
-pub fn restart_all(state: &mut State, source: &str, now: Timestamp) {
-    for mut s in state.compute.servers.by(ServersBy::Host(source)).cloned().collect::<Vec<_>>() {
-        let target = restart_target(state, &s, source, now);
-        let Some(target) = target.filter(|_| state.compute.is_fenced_for(source, &s.id)) else { continue };
+/// Gives the servers of all fenced hosts other ones, by their priority, while there is capacity. Each keeps its
+/// desired state, and a task that is in progress goes on there.
+pub fn restart_all(state: &mut State, now: Timestamp) {
+    let all = &state.compute;
+    let sources = all.fences.iter().filter(|fence| fence.restarts).map(|fence| &fence.host);
+    let mut stranded: Vec<(String, Server)> = Vec::new();
+    for source in sources {
+        let fenced = all.servers.by(ServersBy::Host(source)).filter(|s| all.is_fenced_for(source, &s.id));
+        stranded.extend(fenced.map(|s| (source.clone(), s.clone())));
+    }
+
+    // A stopped server must not take the room of one that should run.
+    stranded.sort_by_cached_key(|(_, s)| {
+        (s.desired.power == Power::Off, RestartPolicy::of(&s.metadata).priority)
+    });
+
+    for (source, mut s) in stranded {
+        let Some(target) = restart_target(state, &s, &source, now) else { continue };
+        let id = s.id.clone();
         let uuid = uuid_of(&mac(ACTION.as_bytes(), &[s.id.as_bytes(), &now.as_micros().to_le_bytes()]));
         migrations::record(
             state,
@@ -180,5 +194,7 @@ pub fn restart_all(state: &mut State, source: &str, now: Timestamp) {
             let then = Some(s.vm_state).filter(|state| *state != VmState::Error);
             tasks::begin(state, s, now, steps, then, action);
         }
+
+        start_order::enqueue(state, &id, now);
     }
 }

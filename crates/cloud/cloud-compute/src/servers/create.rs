@@ -24,8 +24,10 @@ use cloud_state::compute::{
     TaskState, VmState,
 };
 use cloud_state::{Ctx, Halt, State, Timestamp};
+use host_state::restart::RestartPolicy;
 use host_state::{Key, Power};
 use http_core::Fault;
+use std::collections::BTreeMap;
 
 const GIB: u64 = 1 << 30;
 /// Servers that one request may make.
@@ -223,7 +225,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     let Some(project) = ctx.caller().project() else {
         return Err(Fault::forbidden("The token is for no project.").into());
     };
-    check_metadata(ctx, state, request.metadata.len())?;
+    check_metadata(ctx, state, &request.metadata)?;
 
     let key_pair = match (&request.key_name, request.key_pair) {
         (Some(_), Some(_)) => {
@@ -301,12 +303,20 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     })
 }
 
-/// No server has more metadata than its project allows.
-pub fn check_metadata(ctx: &Ctx<'_>, state: &State, count: usize) -> Result<(), Fault> {
+/// No server has more metadata than its project allows, or a restart policy that would be ignored.
+pub fn check_metadata(
+    ctx: &Ctx<'_>,
+    state: &State,
+    metadata: &BTreeMap<String, String>,
+) -> Result<(), Fault> {
+    for (key, value) in metadata {
+        RestartPolicy::check(key, value).map_err(Fault::bad_request)?;
+    }
+
     let project = ctx.caller().project().unwrap_or_default();
     let most = quotas::limit(&state.compute, project, &ctx.caller().token.user, "metadata_items");
     match most {
-        Some(most) if count as i64 > most => {
+        Some(most) if metadata.len() as i64 > most => {
             Err(Fault::forbidden(format!("Maximum number of metadata items exceeds {most}")))
         }
         _ => Ok(()),

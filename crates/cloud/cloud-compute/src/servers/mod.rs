@@ -150,7 +150,7 @@ fn change_metadata(
     }
 
     change(&mut s.metadata);
-    create::check_metadata(ctx, state, s.metadata.len())?;
+    create::check_metadata(ctx, state, &s.metadata)?;
     let metadata = s.metadata.clone();
     state.compute.save(Server { updated: Timestamp::from(ctx.now), ..s });
     Ok(metadata)

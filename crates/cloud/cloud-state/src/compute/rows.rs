@@ -49,6 +49,8 @@ crate::table::tables! {
         guests: GuestRecord,
         /// How they have last crashed.
         crashes: super::crash::LastCrash,
+        /// Those that start one after another.
+        ordered_starts: super::ordered_start::OrderedStart,
         /// What their TPMs keep.
         tpms: TpmState,
         /// Records of all services whose import is not committed.

@@ -23,6 +23,7 @@ mod resets;
 mod schemas;
 mod servers;
 mod sim;
+mod start_order;
 mod volume_moves;
 mod volume_swaps;
 mod world;

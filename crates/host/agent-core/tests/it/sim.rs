@@ -181,7 +181,9 @@ impl Run {
         let server = json!({
             "name": "s", "flavorRef": "small", "networks": [{"uuid": self.network}],
             "block_device_mapping_v2": [disk], "config_drive": has_drive,
-            "metadata": {"HA_Enabled": (!self.w.rng.one_in(5)).to_string()},
+            "metadata": {
+                "HA_Enabled": (!self.w.rng.one_in(5)).to_string(), "HA_Start_Order": self.w.rng.below(3).to_string(),
+            },
         });
 
         let id = id_of(&self.try_request(Post, SERVERS, json!({"server": server}))?);
@@ -588,6 +590,7 @@ impl Run {
         same("a fence", state.compute.fences.iter().next(), None)?;
         same("a hold", state.compute.holds.iter().next(), None)?;
         same("the blocklist", &w.fences.blocklist, &BTreeSet::new())?;
+        same("an ordered start", state.compute.ordered_starts.iter().next(), None)?;
         same("leftovers", state.compute.leftovers.len(), 0)?;
 
         let in_progress = state.compute.migrations.iter().find(|m| m.live.is_some() || m.then.is_some());

@@ -737,7 +737,8 @@ impl World {
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
         reports.into_iter().for_each(|r| agent.report(agents_now, r));
         let is_connected = self.reaches_cloud(n);
-        if is_connected && self.report_address(n) && !self.hosts[n].balancers.is_busy() {
+        let is_listening = is_connected && !self.hosts[n].has_booted;
+        if is_listening && self.report_address(n) && !self.hosts[n].balancers.is_busy() {
             self.listen(n, &mut agent);
         }
 
