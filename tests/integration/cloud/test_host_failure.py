@@ -15,6 +15,9 @@ from harness.wait import wait_for, wait_until
 pytestmark = pytest.mark.long
 
 HOST = "OS-EXT-SRV-ATTR:host"
+# OVMF leaves this part of its file of variables alone.
+EVENT_LOG = 0x40000
+MARK = b"kept by the cloud"
 
 
 @pytest.fixture(scope="module")
@@ -55,6 +58,30 @@ def fence_trouble(site):
     return " ".join(re.findall(r"^openstack_nova_host_fence\{.*", site.cloud.ok("GET", "/compute/metrics").decode(), re.M))
 
 
+def test_uefi_variables_follow_a_server_until_it_is_rebuilt(site, hosts):
+    one, two = hosts
+    image = site.upload("uefi", hw_firmware_type="uefi")
+    server = site.boot("uefi", host=one.name, imageRef=image)
+
+    def variables(host):
+        return host.libvirt / f"lib/qemu/nvram/{server['OS-EXT-SRV-ATTR:instance_name']}_VARS.fd"
+
+    site.act(server, {"os-stop": None}, "SHUTOFF")
+    with open(variables(one), "r+b") as file:
+        file.seek(EVENT_LOG)
+        file.write(MARK)
+
+    site.act(server, {"migrate": None}, "VERIFY_RESIZE")
+    site.act(server, {"confirmResize": None}, "SHUTOFF")
+    assert site.act(server, {"os-start": None}, "ACTIVE")[HOST] == two.name
+    assert MARK in variables(two).read_bytes()
+    wait_until("the firmware to run", lambda: "BdsDxe" in two.console(server))
+
+    site.act(server, {"rebuild": {"imageRef": image}}, "ACTIVE")
+    assert MARK not in variables(two).read_bytes()
+    site.delete_servers()
+
+
 def test_a_frozen_host_loses_its_server_only_when_the_guest_is_frozen_too(site, hosts):
     one, two = hosts
     server = site.boot("writer", host=one.name)
@@ -85,5 +112,4 @@ def test_a_frozen_host_loses_its_server_only_when_the_guest_is_frozen_too(site, 
     one.thaw_agent()
     wait_until("the old guest to be destroyed", lambda: not one.has_domain(server))
     wait_for("the fence to be lifted", lambda: fenced_hosts(site), [])
-    site.cloud.ok("DELETE", f"{site.cloud.paths['server']}/{server['id']}")
-    site.cloud.until("server", "writer", "gone")
+    site.delete_servers()

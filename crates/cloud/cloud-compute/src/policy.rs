@@ -170,6 +170,7 @@ mod tests {
             "/agents/{host}/ceph-addresses",
             "/agents/{host}/password",
             "/agents/{host}/tpm",
+            "/agents/{host}/uefi",
             "/agents/{host}/ca-proof",
             "/agents/{host}/console-certificate",
         ];

@@ -1,6 +1,6 @@
 //! The paths of compute, each with its rule and its handler.
 
-use crate::guests::{consoles, diagnostics, password, tpm};
+use crate::guests::{consoles, diagnostics, password, tpm, uefi};
 use crate::hosts::{agents, aggregates, desired, fence, hypervisors};
 use crate::input::refusal;
 use crate::migration::migration_api;
@@ -61,6 +61,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     change(Post, "/agents/{host}/ceph-addresses", Everybody, fence::report_addresses),
     change(Post, "/agents/{host}/password", Everybody, password::post),
     route!(Post, "/agents/{host}/tpm", Everybody, tpm::post),
+    route!(Post, "/agents/{host}/uefi", Everybody, uefi::post),
     read("/agents/{host}/ca-proof", Everybody, tls::ca_proof),
     read("/agents/{host}/console-certificate", Everybody, tls::console_certificate),
     // Upgrades.

@@ -131,6 +131,10 @@ pub fn interface(s: &Server, p: &Port) -> Interface {
     }
 }
 
+pub fn domain_name(s: &Server) -> String {
+    format!("instance-{:08x}", s.number)
+}
+
 /// A server as its host defines it.
 pub fn domain(storage: &Storage, s: &Server) -> Domain {
     let g = &s.guest;
@@ -139,7 +143,7 @@ pub fn domain(storage: &Storage, s: &Server) -> Domain {
         p.addresses.iter().filter_map(|a| a.ip.parse().ok()).collect()
     };
     Domain {
-        name: format!("instance-{:08x}", s.number),
+        name: domain_name(s),
         uuid: id(&s.id),
         accelerated: storage.accelerated,
         memory_mib: s.memory_mib,

@@ -29,7 +29,7 @@ mod supervision;
 mod transfer;
 
 pub use agent::Agent;
-pub use describe::{CONSOLE, Storage, domain};
+pub use describe::{CONSOLE, Storage, domain, domain_name};
 pub use isolation::{Closing, Contact, Isolation};
 pub use next::{Known, Next, Plugged, next};
 pub use renewals::{RenewalOutcome, Renewals};

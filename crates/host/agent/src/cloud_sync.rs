@@ -16,7 +16,9 @@ use host_state::cpu::Processor;
 use host_state::identity::IdentityStage;
 use host_state::sequence::Sequence;
 use host_state::source::Credential;
-use host_state::{AgentReport, BalancerReport, DesiredHostState, Facts, ObservedServer, Reply, TpmReport};
+use host_state::{
+    AgentReport, BalancerReport, DesiredHostState, Facts, ObservedServer, Reply, TpmReport, UefiReport,
+};
 use hostnet::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -51,6 +53,8 @@ pub struct PendingReport {
     pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
     /// As [`TpmReport::state`], by the server's id.
     pub tpms: BTreeMap<String, Credential>,
+    /// As [`UefiReport::variables`], likewise.
+    pub uefi: BTreeMap<String, Credential>,
     /// As [`AgentReport::balancers`].
     balancers: BTreeMap<String, BalancerReport>,
     /// As [`AgentReport::has_booted`].
@@ -210,6 +214,7 @@ pub async fn report_loop(
                     || has_facts
                     || has_cpus
                     || !pending.tpms.is_empty()
+                    || !pending.uefi.is_empty()
                     || !pending.balancers.is_empty()
                     || pending.identity_stage.is_some()
             });
@@ -264,6 +269,18 @@ pub async fn report_loop(
                 .context("a TPM's state was not reported")?;
             pending.send_modify(|pending| {
                 pending.tpms.retain(|id, state| (id, &*state) != (&report.server, &report.state))
+            });
+        }
+
+        let uefi = pending.borrow().uefi.clone();
+        for (server, variables) in uefi {
+            let report = UefiReport { server, variables };
+            cloud
+                .post("/uefi", &serde_json::to_value(&report)?)
+                .await
+                .context("UEFI variables were not reported")?;
+            pending.send_modify(|pending| {
+                pending.uefi.retain(|id, variables| (id, &*variables) != (&report.server, &report.variables))
             });
         }
 

@@ -62,6 +62,11 @@ impl Folder {
         self.server(id).join("owns-tpm")
     }
 
+    /// The same for its UEFI variables.
+    pub fn owns_uefi(&self, id: Uuid) -> PathBuf {
+        self.server(id).join("owns-uefi")
+    }
+
     /// The ring of a server's samples.
     pub fn usage(&self, id: Uuid) -> PathBuf {
         self.server(id).join("usage")

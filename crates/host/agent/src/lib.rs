@@ -31,6 +31,7 @@ mod state_file;
 mod superseded;
 mod tpm;
 mod trust;
+mod uefi;
 mod usage;
 mod vnc;
 

@@ -20,6 +20,7 @@ use crate::record::RecordKeeper;
 use crate::run_records::{self, RunRecords};
 use crate::tpm::Tpms;
 use crate::trust::Trust;
+use crate::uefi::UefiStores;
 use crate::{client_lib, host, key};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
@@ -69,6 +70,7 @@ struct Shell {
     last: Ticket,
     cpus: CpuWatch,
     tpms: Tpms,
+    uefi: UefiStores,
     /// The cloud does not know yet that all guests have the host's identity.
     owes_identity: bool,
     peers: Peers,
@@ -116,6 +118,7 @@ impl Shell {
             std::fs::write(self.folder.console(*server), hypervisor::fake_console(*server))?;
         }
         self.tpms.before(self.began.elapsed(), command)?;
+        self.uefi.before(self.began.elapsed(), command)?;
         self.peers.before(ticket, command)
     }
 
@@ -181,19 +184,22 @@ impl Shell {
         }
     }
 
-    /// A report about a server carries the state of its TPM, since the cloud may then start it elsewhere.
+    /// A report about a server carries its TPM's state and its UEFI variables, since the cloud may then start it
+    /// elsewhere.
     fn report_changes(&mut self) {
         let now = self.began.elapsed();
         let servers = self.agent.poll_reports();
-        servers
-            .iter()
-            .filter_map(|observed| observed.id.parse().ok())
-            .for_each(|id| self.tpms.refresh(now, id));
+        for id in servers.iter().filter_map(|observed| observed.id.parse().ok()) {
+            self.tpms.refresh(now, id);
+            self.uefi.refresh(now, id);
+        }
 
         let tpms = self.tpms.poll(now);
-        if !servers.is_empty() || !tpms.is_empty() {
+        let uefi = self.uefi.poll(now);
+        if !servers.is_empty() || !tpms.is_empty() || !uefi.is_empty() {
             self.pending.send_modify(|pending| {
                 pending.tpms.extend(tpms);
+                pending.uefi.extend(uefi);
                 pending.servers.extend(servers.into_iter().map(|observed| (observed.id.clone(), observed)));
             });
         }
@@ -218,6 +224,7 @@ impl Shell {
     fn set_desired(&mut self, desired: DesiredHostState) {
         self.cpus.set_desired(&desired);
         self.tpms.set_desired(&desired);
+        self.uefi.set_desired(&desired);
         if let Some(new) = &desired.storage {
             (self.storage.user, self.storage.monitors) = (new.user.clone(), new.monitors.clone());
             self.agent.set_storage(self.storage.clone());
@@ -349,6 +356,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         last: CPU_MODELS,
         cpus: CpuWatch::default(),
         tpms: Tpms::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
+        uefi: UefiStores::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         owes_identity: false,
         peers: peers.clone(),
         pending: pending.clone(),
@@ -421,7 +429,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         shell.report_identity();
 
         let wake_at = shell.agent.wake_at(shell.began.elapsed());
-        let wake_at = shell.began + shell.tpms.due().map_or(wake_at, |due| due.min(wake_at));
+        let wake_at =
+            shell.began + shell.tpms.due().into_iter().chain(shell.uefi.due()).fold(wake_at, Ord::min);
         tokio::select! {
             report = shell.hypervisor.next() => shell.report(report),
             Some(mut desired) = desired_receiver.recv() => {

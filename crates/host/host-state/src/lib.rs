@@ -58,6 +58,9 @@ pub struct DesiredHostState {
     /// The host reports [`ObservedServer::crash`]. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reports_crashes: bool,
+    /// The host sends [`UefiReport`]s. From format level 5 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reports_uefi: bool,
     /// The cloud has no other host, not even a fenced one. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_only_host: bool,
@@ -121,6 +124,9 @@ pub struct Server {
     /// The last [`TpmReport::state`]. From format level 3 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tpm_state: Option<source::Credential>,
+    /// The last [`UefiReport::variables`]. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uefi_variables: Option<source::Credential>,
     /// The guest is not started yet, because others come first. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub awaits_turn: bool,
@@ -132,6 +138,14 @@ pub struct TpmReport {
     pub server: String,
     /// swtpm's file of permanent state, in base64.
     pub state: source::Credential,
+}
+
+/// A guest's UEFI variables have changed.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct UefiReport {
+    pub server: String,
+    /// The firmware's file of variables, compressed by zlib, in base64.
+    pub variables: source::Credential,
 }
 
 impl Server {

@@ -97,6 +97,9 @@ pub struct Local {
     /// As [`DesiredHostState::reports_crashes`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub reports_crashes: bool,
+    /// As [`DesiredHostState::reports_uefi`].
+    #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
+    pub reports_uefi: bool,
     /// As [`DesiredHostState::is_only_host`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub is_only_host: bool,
@@ -159,6 +162,7 @@ impl Update {
             },
             reports_cpus: local.reports_cpus,
             reports_crashes: local.reports_crashes,
+            reports_uefi: local.reports_uefi,
             is_only_host: local.is_only_host,
         })
     }
@@ -205,6 +209,7 @@ mod tests {
                 plan: Plan::default(),
                 reports_cpus: false,
                 reports_crashes: false,
+                reports_uefi: false,
                 is_only_host: false,
             }),
             peers: Part::new(2, has, Vec::new),

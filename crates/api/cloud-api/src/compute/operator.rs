@@ -59,6 +59,11 @@ request! {
         server: Text<1, 255>,
         state: Text<1, { 1 << 17 }>,
     }
+    /// An agent's `POST /agents/{host}/uefi`, as `host_state::UefiReport`.
+    pub struct ReportUefi: Closed {
+        server: Text<1, 255>,
+        variables: Text<1, { 1 << 17 }>,
+    }
 }
 
 impl Enveloped for NewAgent {

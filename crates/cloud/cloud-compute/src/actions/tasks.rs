@@ -6,7 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
-use crate::guests::{guest, start_order};
+use crate::guests::{guest, start_order, uefi};
 use crate::hosts::agents;
 use crate::migration::migrations;
 use crate::servers::{formats, history};
@@ -230,6 +230,7 @@ fn pass(server: &mut Server, now: Timestamp) {
 
 /// The present step of a server has ended well.
 pub fn advance(state: &mut State, mut s: Server, now: Timestamp) {
+    uefi::handle_step_end(&mut state.compute, &s);
     pass(&mut s, now);
     enter(state, s, now);
 }
@@ -295,6 +296,7 @@ fn bury(state: &mut State, mut s: Server, now: Timestamp) {
     state.compute.guests.remove(&s.id);
     state.compute.crashes.remove(&s.id);
     state.compute.tpms.remove(&s.id);
+    state.compute.uefi_variables.remove(&s.id);
     state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
     state.compute.save(s);
 }

@@ -1,6 +1,6 @@
 //! The inside of a server.
 //!
-//! - `guest`, `password`: what a guest is told, and tells. `tpm`: the state of its TPM.
+//! - `guest`, `password`: what a guest is told, and tells. `tpm`, `uefi`: what its TPM and its firmware keep.
 //! - `consoles`: its serial port and its screen. `diagnostics`: its counters. `crashes`: its crashes.
 //! - `start_order`: when it starts after a failure.
 
@@ -11,3 +11,4 @@ pub mod guest;
 pub mod password;
 pub mod start_order;
 pub mod tpm;
+pub mod uefi;

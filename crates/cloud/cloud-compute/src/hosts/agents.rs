@@ -134,6 +134,7 @@ pub fn desired_server(state: &State, s: &Server) -> host_state::Server {
         },
         migration: None,
         tpm_state: None,
+        uefi_variables: None,
         awaits_turn: start_order::awaits_turn(&state.compute, s),
     }
 }

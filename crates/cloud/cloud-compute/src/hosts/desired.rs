@@ -38,6 +38,7 @@ fn gone(l: &Leftover) -> host_state::Server {
         guest: Guest::default(),
         migration: None,
         tpm_state: None,
+        uefi_variables: None,
         awaits_turn: false,
     }
 }
@@ -85,8 +86,13 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
         }
 
         let tpm_state = crate::guests::tpm::of(state, server);
-        let mut desired =
-            host_state::Server { migration, tpm_state, ..agents::desired_server(state, server) };
+        let uefi_variables = crate::guests::uefi::of(state, server);
+        let mut desired = host_state::Server {
+            migration,
+            tpm_state,
+            uefi_variables,
+            ..agents::desired_server(state, server)
+        };
         cpu::customize(&mut desired.hardware, custom_cpu.as_ref());
         logins::add_sources(state, server, host, &mut desired.disks);
         Some(desired)
@@ -113,6 +119,7 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
         plan: other_services::with_queues(state, cloud_network::local_plan(state, host)),
         reports_cpus: state.level() >= CloudLevel::V3,
         reports_crashes: state.level() >= CloudLevel::V5,
+        reports_uefi: state.level() >= CloudLevel::V5,
         is_only_host: has_one_host(state),
     }
 }
@@ -187,6 +194,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
         network: Plan { balancers: balancers.into_iter().filter_map(|part| part.content).collect(), ..plan },
         reports_cpus: state.level() >= CloudLevel::V3,
         reports_crashes: state.level() >= CloudLevel::V5,
+        reports_uefi: state.level() >= CloudLevel::V5,
         is_only_host: has_one_host(state),
     })
 }

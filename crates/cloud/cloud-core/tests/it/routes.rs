@@ -85,6 +85,7 @@ fn a_user_is_no_agent() {
         "POST /compute/agents/node/questions []",
         "POST /compute/agents/node/password {}",
         "POST /compute/agents/node/tpm {}",
+        "POST /compute/agents/node/uefi {}",
         "POST /compute/agents/node/ceph-addresses []",
     ];
 

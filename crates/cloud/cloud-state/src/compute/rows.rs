@@ -53,6 +53,8 @@ crate::table::tables! {
         ordered_starts: super::ordered_start::OrderedStart,
         /// What their TPMs keep.
         tpms: TpmState,
+        /// What their firmware keeps.
+        uefi_variables: UefiVariables,
         /// Records of all services whose import is not committed.
         imported: super::imported::Imported,
         /// Their history.
@@ -338,6 +340,23 @@ pub struct TpmState {
 impl Row for TpmState {
     const PREFIX: &'static str = "compute/tpm/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
+    fn key(&self) -> String {
+        self.server.clone()
+    }
+}
+
+/// A server's UEFI variables, as its host has last reported them.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct UefiVariables {
+    pub server: String,
+    /// As [`host_state::UefiReport::variables`].
+    pub variables: host_state::source::Credential,
+}
+
+impl Row for UefiVariables {
+    const PREFIX: &'static str = "compute/uefi/";
+    const SINCE: CloudLevel = CloudLevel::V5;
 
     fn key(&self) -> String {
         self.server.clone()
