@@ -66,8 +66,8 @@ pub use faults::set_faults;
 pub use lookups::revision;
 pub use parts::PlanParts;
 pub use placement::{
-    can_fail_over, drain_balancers, fail_over, host_zone, move_balancer, schedule, schedule_balancer,
-    withdraw_balancer, withhold,
+    can_fail_over, drain_balancers, drain_routers, fail_over, handle_withdrawals, host_zone, move_balancer,
+    router_withdrawals, schedule, schedule_balancer, withdraw_balancer, withhold,
 };
 pub use plan::{local_plan, plan};
 pub use servers::{

@@ -1,14 +1,18 @@
 //! The hosts of routers and load balancers. Both are an [`Appliance`]: a namespace with ports, on one host.
 //!
 //! An appliance stays on its host while that is silent, since the namespace outlives the agent. It moves when
-//! the host is fenced or forced down. A balancer can also be withdrawn from a host that lives, and moves when
+//! the host is fenced or forced down. It can also be withdrawn from a host that lives, and moves when
 //! that has confirmed it. So no address has two holders.
 
 use cloud_state::State;
 use cloud_state::balancer::{Placement, PlacementsBy};
 use cloud_state::compute::{Aggregate, AggregatesBy, HostFaultKind};
-use cloud_state::network::{Port, PortsBy, RetiredPortsBy, Router, RoutersBy, Tables, Withheld};
+use cloud_state::network::{
+    Port, PortsBy, RetiredPortsBy, Router, RoutersBy, Tables, WithdrawnRouter, Withheld,
+};
 use cloud_state::storage::DEFAULT_ZONE;
+use cloud_state::table::Row;
+use std::collections::BTreeSet;
 
 /// Something that runs on one host, with all its ports.
 trait Appliance {
@@ -86,11 +90,34 @@ pub fn schedule_routers(all: &mut Tables, failed: Option<&str>) {
     let is_idle = |r: &&Router| Some(r.host()) == failed || !r.fits(all, &r.host);
     for router in all.routers.iter().filter(is_idle).cloned().collect::<Vec<_>>() {
         let host = router.choose(all, |host| all.routers.totals(RoutersBy::Host(host)).count);
-        if host != router.host {
-            let router = Router { host, ..router };
-            router.bind_ports(all);
-            all.routers.put(router);
-        }
+        place_router(all, router, host);
+    }
+}
+
+fn place_router(all: &mut Tables, router: Router, host: String) {
+    all.withdrawn_routers.remove(&router.id);
+    if host != router.host {
+        let router = Router { host, ..router };
+        router.bind_ports(all);
+        all.routers.put(router);
+    }
+}
+
+/// The withdrawals that a host shall confirm, once it has applied the plan that comes with them.
+pub fn router_withdrawals(state: &State, host: &str) -> BTreeSet<u32> {
+    state.network.withdrawn_routers.iter().filter(|row| row.host == host).map(|row| row.number).collect()
+}
+
+/// A host has confirmed these withdrawals. Their routers get their next hosts.
+pub fn handle_withdrawals(state: &mut State, host: &str, numbers: &BTreeSet<u32>) {
+    let all = &state.network;
+    let confirmed =
+        all.withdrawn_routers.iter().filter(|row| row.host == host && numbers.contains(&row.number));
+    for router in confirmed.filter_map(|row| all.routers.get(&row.router)).cloned().collect::<Vec<_>>() {
+        let cost =
+            |to: &str| (is_avoided(state, to), state.network.routers.totals(RoutersBy::Host(to)).count);
+        let next = router.choose(&state.network, cost);
+        place_router(&mut state.network, router, next);
     }
 }
 
@@ -191,5 +218,24 @@ pub fn drain_balancers(state: &mut State, host: &str) -> [usize; 2] {
     let (leaving, staying): (Vec<_>, Vec<_>) = balancers_on(state, host).into_iter().partition(can_leave);
     let counts = [leaving.len(), staying.len()];
     leaving.into_iter().for_each(|placement| withdraw_balancer(state, placement));
+    counts
+}
+
+/// The same for its routers. Below format level 5 they all stay.
+pub fn drain_routers(state: &mut State, host: &str) -> [usize; 2] {
+    let all = &state.network;
+    let can_confirm = state.level() >= WithdrawnRouter::SINCE && all.hosts.get(host).is_some_and(|h| h.alive);
+    let can_leave = |router: &&Router| can_confirm && router.candidates(all).any(|to| !is_avoided(state, to));
+    let routers = all.routers.by(RoutersBy::Host(host));
+    let leaving: Vec<String> = routers.filter(can_leave).map(|router| router.id.clone()).collect();
+    let counts = [leaving.len(), all.routers.totals(RoutersBy::Host(host)).count - leaving.len()];
+
+    for router in leaving {
+        if state.network.withdrawn_routers.get(&router).is_none() {
+            let number = state.compute.number("router withdrawal");
+            state.network.withdrawn_routers.put(WithdrawnRouter { router, host: host.to_owned(), number });
+        }
+    }
+
     counts
 }

@@ -53,7 +53,7 @@ fn ports_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows::P
 }
 
 fn routers_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows::Router> + use<'t> {
-    all.routers.by(RoutersBy::Host(host)).filter(|r| r.up)
+    all.routers.by(RoutersBy::Host(host)).filter(|r| r.up && all.withdrawn_routers.get(&r.id).is_none())
 }
 
 /// The networks and groups that a host needs. Its local topics must cover all that is read here, by

@@ -246,6 +246,7 @@ pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(),
 
     drop_gateway(all, &mut r)?;
     all.routers.remove(&r.id);
+    all.withdrawn_routers.remove(&r.id);
     Ok(())
 }
 

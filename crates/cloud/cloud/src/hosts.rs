@@ -44,7 +44,8 @@ impl<'a> Drained<'a> {
     }
 }
 
-/// Moves all servers and balancers away, and prints each change. It fails if one stays.
+/// Moves all servers, routers and balancers away, and prints each change. It fails if a server or a balancer
+/// stays.
 pub fn drain(dir: &Path, host: &str, output: Output) -> anyhow::Result<()> {
     let mut last: Option<DrainReport> = None;
     let report = loop {
@@ -72,7 +73,11 @@ pub fn drain(dir: &Path, host: &str, output: Output) -> anyhow::Result<()> {
             output.line(&format!("load balancers that move away: {leaving}"))?;
         }
 
-        if leaving == 0
+        if report.leaving_routers > 0 && last.is_none() {
+            output.line(&format!("routers that move away: {}", report.leaving_routers))?;
+        }
+
+        if leaving + report.leaving_routers == 0
             && !report.servers.values().any(|(_, progress)| matches!(progress, DrainProgress::Pending(_)))
         {
             break report;

@@ -243,6 +243,7 @@ pub async fn report_loop(
             servers: pending.borrow().servers.values().take(SERVERS_MAX).cloned().collect(),
             wired: wiring.as_ref().map(|w| w.wired.clone()),
             faults: wiring.as_ref().map(|w| w.faults.clone()).unwrap_or_default(),
+            router_withdrawals: wiring.as_ref().map(|w| w.router_withdrawals.clone()).unwrap_or_default(),
             processor: pending.borrow().processor.clone(),
             guest_cpus: (pending.borrow().guest_cpus.iter().take(GUEST_CPUS_MAX))
                 .map(|(server, features)| (server.clone(), features.clone()))

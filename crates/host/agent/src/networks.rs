@@ -19,6 +19,8 @@ pub struct Wiring {
     pub wired: BTreeSet<String>,
     /// The ports and routers that failed, with the reasons.
     pub faults: BTreeMap<String, String>,
+    /// As [`host_state::AgentReport::router_withdrawals`].
+    pub router_withdrawals: BTreeSet<u32>,
     /// False: something is missing, and the same state should be tried again.
     pub is_whole: bool,
 }
@@ -125,6 +127,9 @@ impl HostNetworks {
 
         let wired =
             plan.ports.into_iter().map(|p| p.id).filter(|id| !applied.faults.contains_key(id)).collect();
-        Ok(Wiring { wired, is_whole: applied.is_whole(), faults: applied.faults })
+
+        let router_withdrawals =
+            if applied.has_stale_namespace { BTreeSet::new() } else { desired.router_withdrawals.clone() };
+        Ok(Wiring { wired, router_withdrawals, is_whole: applied.is_whole(), faults: applied.faults })
     }
 }

@@ -64,6 +64,9 @@ pub struct DesiredHostState {
     /// The cloud has no other host, not even a fenced one. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_only_host: bool,
+    /// Each stands for a router that [`DesiredHostState::network`] no longer has. From format level 5 on.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub router_withdrawals: BTreeSet<u32>,
 }
 
 /// The cloud's own cluster. It has the disks that name no other.
@@ -355,6 +358,9 @@ pub struct AgentReport {
     /// reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, String>,
+    /// With [`AgentReport::wired`]: the [`DesiredHostState::router_withdrawals`] that it has carried out.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub router_withdrawals: BTreeSet<u32>,
     /// The CPU models that it can run: at first, and when libvirt has started anew.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processor: Option<cpu::Processor>,

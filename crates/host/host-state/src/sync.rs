@@ -103,6 +103,9 @@ pub struct Local {
     /// As [`DesiredHostState::is_only_host`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub is_only_host: bool,
+    /// As [`DesiredHostState::router_withdrawals`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub router_withdrawals: BTreeSet<u32>,
 }
 
 impl Update {
@@ -164,6 +167,7 @@ impl Update {
             reports_crashes: local.reports_crashes,
             reports_uefi: local.reports_uefi,
             is_only_host: local.is_only_host,
+            router_withdrawals: local.router_withdrawals.clone(),
         })
     }
 }
@@ -211,6 +215,7 @@ mod tests {
                 reports_crashes: false,
                 reports_uefi: false,
                 is_only_host: false,
+                router_withdrawals: BTreeSet::new(),
             }),
             peers: Part::new(2, has, Vec::new),
             networks: Vec::new(),

@@ -40,6 +40,8 @@ pub struct Applied {
     pub faults: Faults,
     /// The first command that had no effect.
     pub undone: Option<String>,
+    /// A namespace that should have gone is still there, so a former router may still answer.
+    pub has_stale_namespace: bool,
 }
 
 impl Applied {
@@ -341,7 +343,8 @@ impl Kernel {
             tracing::error!("the kernel did not do: {line}");
         }
 
-        self.applied = Applied { faults, undone };
+        let has_stale_namespace = left.iter().any(|(line, _)| line.text.starts_with("netns delete "));
+        self.applied = Applied { faults, undone, has_stale_namespace };
         self.last = self.applied.is_whole().then(|| plan.clone());
         self.applied.clone()
     }

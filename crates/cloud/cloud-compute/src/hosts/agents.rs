@@ -189,6 +189,7 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         live_migration::handle_port_faults(state, &host.name, &report.faults, now);
     }
 
+    cloud_network::handle_withdrawals(state, &host.name, &report.router_withdrawals);
     cloud_balancer::handle_reports(state, &host.name, &report.balancers);
     if state.compute.hosts.get(&host.name) != Some(&host) {
         state.compute.hosts.put(host.clone());

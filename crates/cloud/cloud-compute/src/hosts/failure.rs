@@ -296,10 +296,11 @@ impl Check<'_> {
             return self.recheck_in(RECHECK);
         }
 
-        // A host that hears the cloud does not close itself. So it must give up its balancers first.
+        // A host that hears the cloud does not close itself. So it must give up its appliances first.
         if state.compute.host_fault(&fence.host) == Some(HostFaultKind::NoStorage) {
-            let [leaving, _] = cloud_network::drain_balancers(state, &fence.host);
-            if leaving > 0 {
+            let [balancers, _] = cloud_network::drain_balancers(state, &fence.host);
+            let [routers, _] = cloud_network::drain_routers(state, &fence.host);
+            if balancers + routers > 0 {
                 return self.recheck_in(RECHECK);
             }
         }

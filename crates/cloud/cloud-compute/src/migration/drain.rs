@@ -5,7 +5,6 @@ use super::moves;
 use cloud_state::compute::{
     Host, Leftover, Migration, MigrationStatus, MigrationsBy, Server, ServersBy, VmState,
 };
-use cloud_state::network::RoutersBy;
 use cloud_state::{Ctx, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -22,8 +21,10 @@ pub struct DrainReport {
     pub since: u32,
     /// The name and the progress of each server that is or was there, by its id.
     pub servers: BTreeMap<String, (String, DrainProgress)>,
-    /// Routers stay until the host is down.
+    /// The routers that stay, because no other host can take them.
     pub routers: usize,
+    #[serde(default)]
+    pub leaving_routers: usize,
     /// The load balancers that are leaving, and those that no other host can take.
     #[serde(default)]
     pub balancers: [usize; 2],
@@ -131,6 +132,7 @@ pub fn drain(ctx: &Ctx<'_>, state: &mut State, name: &str, since: Option<u32>) -
         }
     }
 
-    let routers = state.network.routers.totals(RoutersBy::Host(name)).count;
-    Ok(DrainReport { since, servers, routers, balancers: cloud_network::drain_balancers(state, name) })
+    let [leaving_routers, routers] = cloud_network::drain_routers(state, name);
+    let balancers = cloud_network::drain_balancers(state, name);
+    Ok(DrainReport { since, servers, routers, leaving_routers, balancers })
 }

@@ -14,6 +14,7 @@ mod retired;
 mod rows;
 mod topology;
 mod vlans;
+mod withdrawn;
 
 pub use attributes::*;
 pub use default_rules::*;
@@ -29,3 +30,4 @@ pub use retired::*;
 pub use rows::*;
 pub use topology::*;
 pub use vlans::*;
+pub use withdrawn::*;

@@ -42,6 +42,8 @@ crate::table::tables! {
         /// VLAN ids for projects' networks.
         segment_ranges: SegmentRange,
         routers: Router,
+        /// Those that are leaving their hosts.
+        withdrawn_routers: super::withdrawn::WithdrawnRouter,
         /// Routers and load balancers that no host may take.
         withheld: Withheld,
         /// Former ports of load balancers that a host may still have.

@@ -6,6 +6,7 @@ use crate::servers::{id_of, settle, status};
 use crate::sim::add_member;
 use crate::world::World;
 use cloud_core::HostFailure;
+use cloud_core::members::Command;
 use http_core::Method::{Delete, Get, Post, Put};
 use libvirt_core::State::{Off, Running};
 use serde_json::{Value, json};
@@ -277,4 +278,39 @@ fn a_migration_that_loses_a_host_at_any_step_leaves_one_copy() {
         w.revive(lost);
         until(&mut w, |w| copies(w, &id) == [(1 - lost, Running)]);
     }
+}
+
+#[test]
+fn a_drain_moves_a_router_when_its_host_has_removed_it() {
+    let (mut w, _) = site(12, 2);
+    add_router(&mut w);
+    let drain = |w: &mut World, host: &str| {
+        let report = w.command(|_| Command::Drain { host: host.into(), since: None }).unwrap().drain.unwrap();
+        [report.leaving_routers, report.routers]
+    };
+
+    w.kill_agent(0);
+    assert_eq!(drain(&mut w, "node-0"), [1, 0]);
+    wait(&mut w, 30);
+    assert_eq!(router_hosts(&w), [0]);
+
+    w.revive(0);
+    until(&mut w, |w| {
+        assert!(router_hosts(w).len() < 2);
+        router_hosts(w) == [1]
+    });
+    assert_eq!(drain(&mut w, "node-0"), [0, 0]);
+
+    assert_eq!(drain(&mut w, "node-1"), [0, 1], "the other host is disabled");
+    wait(&mut w, 5);
+    assert_eq!(router_hosts(&w), [1]);
+}
+
+#[test]
+fn a_router_whose_host_fails_during_a_drain_moves_with_the_fence() {
+    let (mut w, _) = site(13, 2);
+    add_router(&mut w);
+    w.power_cut(0);
+    w.command(|_| Command::Drain { host: "node-0".into(), since: None }).unwrap();
+    until(&mut w, |w| router_hosts(w).contains(&1));
 }

@@ -799,7 +799,8 @@ impl World {
         let has_changes = !host.unreported.is_empty()
             || !host.balancers.unreported.is_empty()
             || !host.facts_reported
-            || identity_stage.is_some();
+            || identity_stage.is_some()
+            || !host.desired.router_withdrawals.is_empty();
         if (has_changes || self.steps.is_multiple_of(TICK)) && host.report_in_flight.is_none() {
             let has_lost_storage = host.record.renewals.as_ref().is_some_and(Renewals::has_lost_storage);
             let changes = AgentReport {
@@ -807,6 +808,7 @@ impl World {
                 has_lost_storage,
                 has_booted: host.has_booted,
                 identity_stage,
+                router_withdrawals: host.desired.router_withdrawals.clone(),
                 host: (!host.facts_reported).then(|| host.facts.clone()),
                 servers: host.unreported.values().cloned().collect(),
                 balancers: host.balancers.unreported.clone(),
