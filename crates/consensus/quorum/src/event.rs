@@ -60,6 +60,8 @@ pub enum Event {
     },
     /// Remove a monitor by name; the leader only.
     Remove { name: String },
+    /// A leader ends its term, and an election follows. Others ignore it.
+    StepDown,
 }
 
 /// One transaction of the shell. Everything in it becomes durable together, and transactions become durable

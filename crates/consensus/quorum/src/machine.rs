@@ -215,6 +215,7 @@ impl Quorum {
             Event::Fetched(index) => self.fetched(index),
             Event::Add { id, name } => self.want_member(id, name),
             Event::Remove { name } => self.want_gone(name),
+            Event::StepDown => self.step_down(),
         }
 
         self.settle();
@@ -302,6 +303,15 @@ impl Quorum {
     fn hear_leader_until(&mut self) {
         self.promise_until = self.promise_until.max(self.now.plus(self.cfg.timing.promise()));
         self.election_at = self.now.plus(self.cfg.timing.election + self.rng.up_to(self.cfg.timing.election));
+    }
+
+    fn step_down(&mut self) {
+        if self.raw.raft.state == StateRole::Leader {
+            self.raw.raft.become_follower(self.raw.raft.term, 0);
+
+            // The leases that it has given rest on its own vote, too. So it waits as after a restart.
+            self.hear_leader_until();
+        }
     }
 
     fn propose(&mut self, tag: u64, data: Bytes) {

@@ -220,7 +220,9 @@ impl<M: Machine> Member<M> {
                 for event in self.out.take().into_iter().flatten() {
                     self.quorum_event(event);
                 }
-                self.quorum_event(quorum::Event::Tick);
+
+                // The machine has given up its term, which the others may not have ended.
+                self.quorum_event(quorum::Event::StepDown);
             }
             _ => return,
         }

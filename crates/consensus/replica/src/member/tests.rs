@@ -197,3 +197,32 @@ fn a_member_stops_for_good_at_a_notice_for_its_own_identity_only() {
     let outputs = a.give(Input::Retired("b".into(), Retired { node: US.0 }));
     assert!(matches!(outputs[..], [Output::Broken(_), Output::Write(Write::Retire)]), "{outputs:?}");
 }
+
+/// Leaves the quorum, or returns to it, as it is told.
+struct Obedient;
+
+impl Machine for Obedient {
+    type Client = Nobody;
+    type Event = bool;
+    type Effect = ();
+
+    fn handle(&mut self, _: Utime, event: Event<Nobody, bool>) -> Vec<Effect<Nobody, ()>> {
+        match event {
+            Event::Own(takes_part) => vec![Effect::TakePart(takes_part)],
+            _ => Vec::new(),
+        }
+    }
+}
+
+#[test]
+fn a_leader_that_returns_before_it_has_a_successor_is_elected_anew() {
+    let mut a = Alone::new(Obedient);
+    a.give(Input::Machine(Event::Own(false)));
+    assert!(!a.member.info().leads);
+
+    a.give(Input::Machine(Event::Own(true)));
+    for _ in 0..100 {
+        a.give(Input::Tick);
+    }
+    assert!(a.member.info().leads);
+}
