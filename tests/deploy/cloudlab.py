@@ -1,7 +1,8 @@
 """A cloud with real guests in the lab, made by `loligo deploy apply` from one file.
 
 ceph1 to ceph3 have the monitors, the OSDs and the cloud's members. Each compute host has a libvirt of its own, and
-emulates its guests. The lab reaches a guest by ssh, at a floating address.
+emulates its guests. In a converged cloud, host1 to host3 are both, as the manual recommends. The lab reaches a guest
+by ssh, at a floating address.
 """
 
 import http.client
@@ -22,6 +23,7 @@ sys.path.append("tests/clients/cloud/support")
 from qemu_process import Qemu  # noqa: E402
 
 STORAGE_HOSTS = ["ceph1", "ceph2", "ceph3"]
+CONVERGED_HOSTS = ["host1", "host2", "host3"]
 SHARED_ADDRESS = "10.77.0.100"
 SERVERS = "/compute/v2.1/servers"
 NETWORK = "/network/v2.0"
@@ -162,11 +164,15 @@ class Guest:
 class Cloud:
     """Boots the hosts, and deploys. `options` are those of `describe`."""
 
-    def __init__(self, lab, computes=2, program="loligo", **options):
+    storage_hosts = STORAGE_HOSTS
+
+    def __init__(self, lab, computes=2, program="loligo", is_converged=False, **options):
         lab.ship_client_lib()
-        names = STORAGE_HOSTS + [f"compute{n + 1}" for n in range(computes)]
+        if is_converged:
+            self.storage_hosts = CONVERGED_HOSTS
+        names = self.storage_hosts + [f"compute{n + 1}" for n in range(0 if is_converged else computes)]
         self.hosts = dict(zip(names, lab.add(*names), strict=True))
-        self.admin, self.options = self.hosts["ceph1"], {}
+        self.admin, self.options = self.hosts[names[0]], {}
         shutil.copy(os.environ["GUEST_DISK"], WORK / "shared/tiny.raw")
         self.apply(program, **options)
 
@@ -175,14 +181,18 @@ class Cloud:
         text = f'cloud_address = "{SHARED_ADDRESS}"\n' if members > 1 else ""
         text += INITIAL * initial
         for name, host in self.hosts.items():
+            roles = []
+            keys = ""
+            if name in self.storage_hosts:
+                roles += ["mon"] + ["admin"] * (host is self.admin) + ["cloud"] * (name in self.storage_hosts[:members])
+                keys += f"osds = {json.dumps(osds)}\n"
+
             if host.is_compute:
-                keys = 'roles = ["compute"]\nhypervisor = "qemu"\nbridges = { public = "br-public" }\n'
+                roles.append("compute")
+                keys += 'hypervisor = "qemu"\nbridges = { public = "br-public" }\n'
                 keys += "" if client_lib is None else f"client_lib = {json.dumps(client_lib)}\n"
                 keys += compute_keys
-            else:
-                roles = ["mon"] + ["admin"] * (host is self.admin) + ["cloud"] * (name in STORAGE_HOSTS[:members])
-                keys = f"roles = {json.dumps(roles)}\nosds = {json.dumps(osds)}\n"
-            text += f"\n[hosts.{name}]\n{keys}\n"
+            text += f"\n[hosts.{name}]\nroles = {json.dumps(roles)}\n{keys}\n"
         return text
 
     def apply(self, program="loligo", **changes):
@@ -201,6 +211,11 @@ class Cloud:
         wanted = ["up" for host in self.hosts.values() if host.is_compute]
         path = "/compute/v2.1/os-services"
         until("all agents are up", lambda: [service["state"] for service in self.api("GET", path)["services"]] == wanted, seconds)
+
+    def await_identities(self):
+        """Guests that start from now on are fenced by their host's identity."""
+        line = "journalctl -u loligo-agent | grep 'all guests of this host have its identity'"
+        until("all hosts have identities", lambda: all(host.holds(line) for host in self.hosts.values() if host.is_compute))
 
     def openstack(self, line):
         """The output of stock's client."""

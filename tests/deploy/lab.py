@@ -11,7 +11,8 @@ ROOT, COMPUTE_ROOT, WORK = HOME / "root", HOME / "compute-root", HOME / "work"
 LIBRARY = WORK / "shared/lib/loligo/libloligo-client.so"
 PACKAGES = "systemd,systemd-sysv,dbus,udev,openssh-server,iproute2,xfsprogs,fdisk,sudo,logrotate"
 COMPUTE_PACKAGES = "libvirt-daemon-system qemu-system-x86 qemu-block-extra nftables haproxy ovmf netcat-openbsd"
-NAMES = {"ceph1": 1, "ceph2": 2, "ceph3": 3, "ceph4": 4, "store3": 3, "compute1": 11, "compute2": 12, "compute3": 13}
+NAMES = {"ceph1": 1, "ceph2": 2, "ceph3": 3, "ceph4": 4, "store3": 3, "compute1": 11, "compute2": 12, "compute3": 13,
+         "host1": 21, "host2": 22, "host3": 23}
 # The lab's own address in the physical network of the guests. Compute hosts reach that by the bridge br-public.
 PUBLIC_GATEWAY = "10.77.1.254/24"
 DISKS = {"sdb": "4G", "sdc": "4G", "sdd": "3G"}
@@ -147,13 +148,13 @@ class Disk:
 class Host:
     def __init__(self, name, suite=None):
         self.name, self.dir, self.process = name, WORK / name, None
-        self.root, self.is_compute = self.dir / "root", name.startswith("compute")
+        self.root, self.is_compute = self.dir / "root", name.startswith(("compute", "host"))
         self.files = HOME / f"{suite}-root" if suite else COMPUTE_ROOT if self.is_compute else ROOT
         # The lab's end of each cable, and its bridge.
         self.cables = {f"vb-{name}": "lab0"} | ({f"vp-{name}": "lab1"} if self.is_compute else {})
         sh(f"mkdir -p {self.root} {self.dir}/fs")
         self.system = Disk(self.dir / "system", "4G")
-        self.disks = {name: Disk(self.dir / name, size) for name, size in DISKS.items() if not self.is_compute}
+        self.disks = {disk: Disk(self.dir / disk, size) for disk, size in DISKS.items() if not name.startswith("compute")}
         trees = [t for t in ["/sys/fs/cgroup/systemd", "/sys/fs/cgroup/unified", "/sys/fs/cgroup"] if os.path.exists(f"{t}/cgroup.procs")]
         self.groups = " ".join(f"{tree}/{os.environ['LAB']}-{name}" for tree in trees)
         sh(f"mkfs.xfs -q {self.system.node}")

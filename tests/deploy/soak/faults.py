@@ -97,7 +97,7 @@ def a_host_dies_for_long(site, dice):
     until("its guests run elsewhere", are_elsewhere)
     yield host.name
     boot(host)
-    until("its fence is lifted", lambda: f"{host.address}:0/0" not in site.admin("ceph osd blocklist ls 2>&1"), 300)
+    until("its fence is lifted", lambda: ":0/0 " not in site.admin("ceph osd blocklist ls 2>&1"), 300)
 
 
 @contextmanager

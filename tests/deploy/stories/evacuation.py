@@ -21,6 +21,7 @@ class Site:
         [self.router] = [router["id"] for router in cloud.api("GET", "/network/v2.0/routers")["routers"]]
         [first] = until("the router runs", self.router_hosts)
         [second] = {"compute1", "compute2"} - {first}
+        cloud.await_identities()
         self.one, self.two = cloud.boot(one=first, two=second)
         shared = {"name": "shared", "extra_specs": {"multiattach": "<is> True"}}
         cloud.api("POST", f"/volume/v3/{cloud.api.project}/types", {"volume_type": shared})
@@ -58,7 +59,7 @@ class Site:
 
     def blocklisted_hosts(self):
         entries = self.cloud.admin("ceph osd blocklist ls 2>/dev/null").splitlines()
-        return [entry.split(":")[0] for entry in entries if ":0/0 " in entry]
+        return [entry.split(":0/0 ")[0] for entry in entries if ":0/0 " in entry]
 
     def is_on(self, host, status):
         server = self.one.show()
@@ -97,7 +98,9 @@ def a_host_is_cut_off_and_returns_halfway(site, host, other):
     times = {"router stopped": closed, "fenced": fenced, "ACTIVE elsewhere": active, "ssh": time.monotonic()}
     print("  after the cut:", ", ".join(f"{what} {at - cut:.1f} s" for what, at in times.items()), flush=True)
     assert active - cut < 60
-    assert site.blocklisted_hosts() == [host.address] and site.router_hosts() == [other.name]
+    [entry] = site.blocklisted_hosts()
+    assert entry.startswith("[100::"), f"{entry} is no host's identity"
+    assert site.router_hosts() == [other.name]
     site.await_refusal(host)
     assert len(one.copies()) == 2 and site.counter() == last
 

@@ -288,6 +288,7 @@ pub const SCENARIOS: &[(&str, u32)] = &[
     ("flash", 70),
     ("gateways", 100),
     ("guests", 160),
+    ("host_failures", 1200),
     ("iscsi", 240),
     ("leader_power", 160),
     ("logrotate", 200),
