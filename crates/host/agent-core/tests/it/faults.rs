@@ -22,12 +22,16 @@ pub enum Fault {
     NoCloud,
     /// It and this other host lose only each other.
     Pair(usize),
+    /// It loses so many packets that in every second or third second nothing gets through.
+    Loss,
 }
 
 /// The faults of one host.
 #[derive(Default)]
 pub struct Faults {
     ends: BTreeMap<Fault, Duration>,
+    /// Under [`Fault::Loss`], nothing gets through now.
+    is_dropping: bool,
     /// The time that its clock has missed.
     clock_lag: Duration,
 }
@@ -58,7 +62,7 @@ impl World {
         let lost_members = match fault {
             Fault::Frozen | Fault::FrozenWithClock | Fault::NoOutbound | Fault::NoCloud => 0..SLOTS,
             Fault::Pair(other) => other..other + 1,
-            Fault::NoStorage | Fault::NoInbound => 0..0,
+            Fault::NoStorage | Fault::NoInbound | Fault::Loss => 0..0,
         };
         for other in lost_members.filter(|other| *other != n) {
             self.members.cut(n, other, time);
@@ -73,17 +77,25 @@ impl World {
             if host.faults.has(Fault::FrozenWithClock) {
                 host.faults.clock_lag += STEP;
             }
+
+            if self.now.subsec_nanos() == 0 {
+                host.faults.is_dropping = host.faults.has(Fault::Loss) && self.rng.chance(400);
+            }
         }
     }
 
     /// True if a host's kernel answers the members' probes.
     pub fn machine_answers(&self, n: usize) -> bool {
         let host = &self.hosts[n];
-        host.has_power && host.cut_until <= self.now && !host.faults.has(Fault::NoInbound)
+        host.has_power
+            && host.cut_until <= self.now
+            && !host.faults.has(Fault::NoInbound)
+            && !host.faults.is_dropping
     }
 
     fn can_dial(&self, n: usize) -> bool {
-        self.hosts[n].cut_until <= self.now && !self.hosts[n].faults.has(Fault::NoOutbound)
+        let host = &self.hosts[n];
+        host.cut_until <= self.now && !host.faults.has(Fault::NoOutbound) && !host.faults.is_dropping
     }
 
     pub fn reaches_cloud(&self, n: usize) -> bool {
@@ -93,14 +105,16 @@ impl World {
     /// A host that is only cut off from the cloud and the other hosts still does.
     pub fn reaches_storage(&self, n: usize) -> bool {
         let host = &self.hosts[n];
-        host.has_power && !host.faults.has(Fault::NoStorage) && !host.faults.has(Fault::NoOutbound)
+        let is_cut = host.faults.has(Fault::NoStorage) || host.faults.has(Fault::NoOutbound);
+        host.has_power && !is_cut && !host.faults.is_dropping
     }
 
     /// True if one of the faults keeps a host from connecting to another.
     pub fn is_link_broken(&self, from: usize, to: usize) -> bool {
         let has = |n: usize, fault| self.hosts[n].faults.has(fault);
         let is_pair = has(from, Fault::Pair(to)) || has(to, Fault::Pair(from));
-        is_pair || has(from, Fault::NoOutbound) || has(to, Fault::NoInbound)
+        let is_dropping = self.hosts[from].faults.is_dropping || self.hosts[to].faults.is_dropping;
+        is_pair || is_dropping || has(from, Fault::NoOutbound) || has(to, Fault::NoInbound)
     }
 
     /// True if a host's probe of another one is answered.

@@ -70,7 +70,7 @@ fn a_host_whose_machine_answers_is_fenced_when_its_guests_watches_have_lapsed() 
 
 #[test]
 fn a_host_whose_guests_work_is_not_fenced() {
-    for fault in [Fault::NoInbound, Fault::NoCloud, Fault::Pair(0), Fault::Pair(2)] {
+    for fault in [Fault::NoInbound, Fault::NoCloud, Fault::Pair(0), Fault::Pair(2), Fault::Loss] {
         let (mut w, id) = hyperconverged(3, 1);
         w.inflict(1, fault, LONG);
         wait(&mut w, 100);

@@ -67,6 +67,8 @@ struct Run {
     is_verbose: bool,
     /// Every second deed is a live migration between hosts whose agents run. Else every third moves a volume.
     is_about_migrations: bool,
+    /// From this round on the monitors know identities.
+    identities_round: Option<u8>,
     /// How moves of volumes have ended.
     moves: Outcomes,
 }
@@ -116,6 +118,7 @@ fn lasting_fault(w: &mut World, host: usize) -> Fault {
         Fault::NoOutbound,
         Fault::NoCloud,
         Fault::Pair(other),
+        Fault::Loss,
     ]);
 
     let time = w.rng.up_to(3 * CUT_MAX);
@@ -156,6 +159,7 @@ impl Run {
             volumes,
             is_verbose,
             is_about_migrations: seed.is_multiple_of(2),
+            identities_round: None,
             moves: Outcomes::new(),
         }
     }
@@ -679,6 +683,7 @@ impl Run {
         (self.w.peers.unreliable, self.w.delayed) = (60, 30);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
         for round in 0..80 {
+            self.w.fences.has_identities |= self.identities_round == Some(round);
             if self.w.hosts[0].balancers.is_in_use && self.w.rng.one_in(3) {
                 self.w.balancer_deed(&self.network, round);
             }
@@ -722,6 +727,11 @@ impl Run {
         let fences = self.w.fences.events.iter().filter(|line| line.contains(r#""fence""#)).count();
         let mut outcomes = self.moves;
         outcomes.insert("fences".to_owned(), fences as u64);
+        let is_by_identity = |line: &&String| line.contains(r#""fence""#) && line.contains(r#""identity""#);
+        outcomes.insert(
+            "fences by identity".to_owned(),
+            self.w.fences.events.iter().filter(is_by_identity).count() as u64,
+        );
         for m in self.w.state().ok_or("there is no leader")?.compute.migrations.iter() {
             *outcomes.entry(format!("{} {}", m.kind.word(), m.status.word())).or_default() += 1;
         }
@@ -734,6 +744,11 @@ impl Run {
 fn run(seed: u64, is_verbose: bool, plant: fn(&mut World)) -> Result<Outcomes, String> {
     let end = std::panic::catch_unwind(|| {
         let mut run = Run::new(seed, is_verbose);
+
+        // Of five seeds, two have identities from the start, two get them midway, and one has Ceph's monitors.
+        run.w.is_hyperconverged = seed % 5 < 2;
+        run.identities_round = [Some(0), Some(0), Some(20), Some(20), None][seed as usize % 5];
+
         plant(&mut run.w);
         run.play()
     });

@@ -53,6 +53,8 @@ pub struct Host {
     pub has_power: bool,
     /// As [`AgentReport::has_booted`].
     has_booted: bool,
+    /// It stays so until the cloud is in reach, as TCP repeats a lost packet.
+    is_heartbeat_due: bool,
     pub faults: Faults,
     pub record: Record,
     pub fake: Fake,
@@ -225,6 +227,7 @@ impl World {
                 identity: None,
                 has_power: true,
                 has_booted: false,
+                is_heartbeat_due: false,
                 faults: Faults::default(),
                 record: Record::default(),
                 fake,
@@ -384,7 +387,12 @@ impl World {
     /// Asks again after each 503, while time passes: members may be killed or cut off.
     fn until_answered(&mut self, make: impl Fn(&mut World, usize) -> Request) -> Answer {
         let mut number = self.send_with(&make);
-        for _ in 0..5000 {
+        for round in 0..5000 {
+            // Nobody else would bring the members' hosts back.
+            if self.is_hyperconverged && round == 500 {
+                (0..self.hosts.len()).for_each(|n| self.revive(n));
+            }
+
             match self.answers.remove(&number) {
                 Some(answer) if answer.status != 503 => return answer,
                 refusal => {
@@ -540,6 +548,7 @@ impl World {
             self.follow_members();
             if is_tick {
                 self.announce_storage();
+                self.hosts.iter_mut().for_each(|host| host.is_heartbeat_due = true);
                 let mut random = [0; 32];
                 self.rng.fill(&mut random);
                 (0..members::SLOTS).for_each(|member| self.event(member, CloudEvent::Tick(random)));
@@ -801,7 +810,8 @@ impl World {
             || !host.facts_reported
             || identity_stage.is_some()
             || !host.desired.router_withdrawals.is_empty();
-        if (has_changes || self.steps.is_multiple_of(TICK)) && host.report_in_flight.is_none() {
+        if (has_changes || host.is_heartbeat_due) && host.report_in_flight.is_none() {
+            host.is_heartbeat_due = false;
             let has_lost_storage = host.record.renewals.as_ref().is_some_and(Renewals::has_lost_storage);
             let changes = AgentReport {
                 sequence: (has_changes || has_lost_storage).then(|| host.sequence.advance()),
