@@ -28,6 +28,10 @@ impl Contents {
         self.images.remove(image);
     }
 
+    pub fn exists(&self, image: &str) -> bool {
+        self.images.contains_key(image)
+    }
+
     /// A copy may read all bytes at its very beginning.
     pub fn begin_copy(&mut self, from: &str, to: String) {
         self.reading.insert(to, self.images.get(from).cloned().flatten());

@@ -771,7 +771,7 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 
 #[test]
 fn whatever_fails_in_the_end_the_desired_state_is_reached() {
-    let seeds = testkit::seeds([2, 783]);
+    let seeds = testkit::seeds([2, 783, 1003, 1191]);
     let count = seeds.len();
 
     let mut outcomes = Outcomes::new();

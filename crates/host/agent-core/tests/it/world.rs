@@ -23,7 +23,7 @@ use host_state::sync::{Mirror, SyncResponse};
 use host_state::{AgentReport, DesiredHostState, Facts, ObservedServer};
 use http_core::{Answer, Method, Request};
 use libvirt_core::{
-    CopyState, Fake, FaultProfile, Hypervisor, JobTimeouts, Report, Secret, SecretKind, VirtCommand,
+    CopyState, Fake, FaultProfile, Hypervisor, JobTimeouts, Report, Secret, SecretKind, VirtCommand, Writer,
 };
 use replica::Machine;
 use rng::Rng;
@@ -569,6 +569,17 @@ impl World {
         }
     }
 
+    /// True if a guest's disks were all fenced, and then deleted with its server. A silent host may still try to
+    /// start it. The fake hypervisor does, but no QEMU opens an image in the trash.
+    fn has_no_disk(&self, guest: &Writer) -> bool {
+        let is_deleted = |disk: &String| match disk.strip_prefix("vms/") {
+            Some(name) => !self.disks.contains_key(name),
+            None => !self.contents.exists(disk),
+        };
+        !guest.disks.is_empty()
+            && guest.disks.iter().all(|disk| self.fenced.contains(disk) && is_deleted(disk))
+    }
+
     /// The guests write, unless they are fenced. Gives the images that they have written to.
     pub fn check_writers(&mut self) -> Vec<String> {
         for (from, to) in self.hosts.iter_mut().flat_map(|h| h.fake.take_pivots()) {
@@ -577,7 +588,9 @@ impl World {
 
         let hosts = self.hosts.iter().enumerate();
         let guests = hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w)));
-        let running: Vec<_> = guests.filter(|(n, guest)| !self.is_blocklisted(*n, guest)).collect();
+        let can_write =
+            |(n, guest): &(usize, Writer)| !self.is_blocklisted(*n, guest) && !self.has_no_disk(guest);
+        let running: Vec<_> = guests.filter(can_write).collect();
         self.writers.check(running.iter().cloned());
 
         let unfenced = running.iter().filter(|(n, w)| !self.writers.fenced.contains(&(*n, w.uuid)));
