@@ -1,8 +1,8 @@
 //! [`HostIdentity`]: names all guests of one compute host, so that one blocklist entry can fence them.
 //!
-//! A guest logs in as `client.USER.host-1234abcd`, with the key of `client.USER`. Our monitors put the identity
-//! into the global id that they give it. Each request and each stored watch has that id, so an OSD needs no
-//! further field to refuse them. From storage level 5 on.
+//! A guest logs in as `client.USER.host-1234abcd`, with the key of `client.USER`. Our monitors put the
+//! identity into the global id that they give it. Each request and each stored watch has that id, so an OSD
+//! needs no further field to refuse them. From storage level 5 on.
 
 use crate::{AddrType, EntityAddr, EntityName, EntityType};
 use core::fmt;

@@ -184,8 +184,8 @@ impl Shell {
         }
     }
 
-    /// A report about a server carries its TPM's state and its UEFI variables, since the cloud may then start it
-    /// elsewhere.
+    /// A report about a server carries its TPM's state and its UEFI variables, since the cloud may then start
+    /// it elsewhere.
     fn report_changes(&mut self) {
         let now = self.began.elapsed();
         let servers = self.agent.poll_reports();

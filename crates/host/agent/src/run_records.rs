@@ -1,4 +1,5 @@
-//! [`RunRecords`]: the file in which an agent tells its successor which guests ran, and how often they crashed.
+//! [`RunRecords`]: the file in which an agent tells its successor which guests ran, and how often they
+//! crashed.
 
 use crate::state_file::StateFile;
 use agent_core::RunRecord;

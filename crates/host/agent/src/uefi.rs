@@ -1,5 +1,5 @@
-//! [`UefiStores`]: keeps the cloud's copy of each guest's UEFI variables equal to libvirt's file, and brings it
-//! to a new host.
+//! [`UefiStores`]: keeps the cloud's copy of each guest's UEFI variables equal to libvirt's file, and brings
+//! it to a new host.
 //!
 //! A live migration carries the variables by itself. Every other way to a host begins with the cloud's copy.
 
@@ -102,7 +102,8 @@ impl UefiStores {
         File::create(self.folder.owns_uefi(id))?.sync_all()
     }
 
-    /// True if libvirt's file is the newest there is. So is that of a guest from before the cloud kept copies.
+    /// True if libvirt's file is the newest there is. So is that of a guest from before the cloud kept
+    /// copies.
     fn owns(&self, id: Uuid, store: &Store) -> bool {
         let is_only_copy =
             || store.stored.is_none() && store.file.exists() && self.note_ownership(id).is_ok();

@@ -1,7 +1,7 @@
 //! [`RestartPolicy`]: the properties by which a server's owner says how it comes back after a failure.
 //!
-//! They are keys of the server's metadata, which stock's clients can set, and which the cloud and the server's
-//! host both have.
+//! They are keys of the server's metadata, which stock's clients can set, and which the cloud and the
+//! server's host both have.
 
 use http_core::query::parse_bool;
 use std::collections::BTreeMap;

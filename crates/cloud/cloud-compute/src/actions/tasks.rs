@@ -6,7 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
-use crate::guests::{guest, start_order, uefi};
+use crate::guests::{guest, start_order};
 use crate::hosts::agents;
 use crate::migration::migrations;
 use crate::servers::{formats, history};
@@ -230,7 +230,13 @@ fn pass(server: &mut Server, now: Timestamp) {
 
 /// The present step of a server has ended well.
 pub fn advance(state: &mut State, mut s: Server, now: Timestamp) {
-    uefi::handle_step_end(&mut state.compute, &s);
+    // The old system's boot entries and keys go with the domain that a rebuild has removed. Until then its
+    // host could report them again.
+    let step = s.task.as_ref().and_then(|task| task.steps.first());
+    if matches!(step, Some((TaskState::Rebuilding, Step::Host(Power::Gone)))) {
+        state.compute.uefi_variables.remove(&s.id);
+    }
+
     pass(&mut s, now);
     enter(state, s, now);
 }

@@ -1,7 +1,7 @@
 //! The order in which a project's servers start after a failure or boot of their hosts.
 //!
-//! The cloud keeps it, because servers that depend on each other are on different hosts. Each wait has an end:
-//! a server that does not come up holds the later ones back only for a while.
+//! The cloud keeps it, because servers that depend on each other are on different hosts. Each wait has an
+//! end: a server that does not come up holds the later ones back only for a while.
 
 use cloud_state::compute::{Hosts, OrderedStart, SUSPICION, Server, ServersBy, StartPhase, Tables};
 use cloud_state::table::Row;

@@ -4,10 +4,9 @@ use crate::hosts::agents::host;
 use cloud_api::NoContent;
 use cloud_api::compute::operator::ReportUefi;
 use cloud_route::Deferred;
-use cloud_state::compute::{Server, Step, Tables, TaskState, UefiVariables};
+use cloud_state::compute::{Server, UefiVariables};
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, State};
-use host_state::Power;
 use host_state::hardware::Firmware;
 use host_state::source::Credential;
 
@@ -33,13 +32,4 @@ pub fn post(ctx: &Ctx<'_>, state: &mut State, report: Deferred<ReportUefi>) -> R
     }
 
     Ok(NoContent::EMPTY)
-}
-
-/// A server's present step ends. The old system's boot entries and keys go with the domain that a rebuild
-/// has removed: until then its host could report them again.
-pub fn handle_step_end(all: &mut Tables, s: &Server) {
-    let step = s.task.as_ref().and_then(|task| task.steps.first());
-    if matches!(step, Some((TaskState::Rebuilding, Step::Host(Power::Gone)))) {
-        all.uefi_variables.remove(&s.id);
-    }
 }

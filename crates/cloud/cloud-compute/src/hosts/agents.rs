@@ -4,7 +4,7 @@
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
 //! to the leader, and into the log if they change anything.
 
-use super::{failure, identity, scheduler};
+use super::{identity, scheduler};
 use crate::actions::tasks;
 use crate::guests::{crashes, guest, start_order};
 use crate::hardware::cpu;
@@ -13,11 +13,12 @@ use crate::migration::live_migration;
 use crate::other_services;
 use cloud_api::Created;
 use cloud_api::compute::operator::{Agent, AgentResponse, NewAgent};
-use cloud_state::compute::{Host, Leftover, Plug, Reserved, Server, Step, VmState};
+use cloud_state::compute::{Host, HostFaultKind, Leftover, Plug, Reserved, Server, Step, VmState};
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use data_encoding::HEXLOWER;
 use host_state::{AgentReport, Guest, ObservedServer, Power};
 use http_core::{Answer, Fault};
+use levels::CloudLevel;
 use levels::Level;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -151,7 +152,7 @@ pub fn heartbeat(ctx: &Ctx<'_>, state: &State) -> Option<Answer> {
 pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut host = host(ctx, state)?;
     let report: AgentReport = body(ctx)?;
-    failure::handle_report(ctx, state, &host.name, &report);
+    handle_signs_of_life(ctx, state, &host.name, &report);
 
     let session = || ctx.random_u64();
     if let Some(Err(grant)) = report.sequence.map(|s| ctx.local.hosts.admit(&host.name, s, session)) {
@@ -214,6 +215,25 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     Ok(Answer::empty(204))
+}
+
+/// Takes what a report says about its host. The report is acknowledged only when this is committed.
+fn handle_signs_of_life(ctx: &Ctx<'_>, state: &mut State, host: &str, report: &AgentReport) {
+    let hosts = &ctx.local.hosts;
+    hosts.record_heartbeat(ctx.now, host);
+    if report.has_booted {
+        hosts.record_boot(ctx.now, host);
+    }
+
+    if report.has_lost_storage && state.level() >= CloudLevel::V5 {
+        state.compute.set_host_fault(host, HostFaultKind::NoStorage, ctx.now.into());
+    } else {
+        state.compute.host_faults.remove(host);
+    }
+
+    if state.compute.fences.get(host).is_some() {
+        hosts.check_at(ctx.now);
+    }
 }
 
 /// A device that the host does not have, though it knows for long enough that it should go.

@@ -1,7 +1,7 @@
 //! When a host counts as failed: it is silent, or it alone has lost the storage. `fence` does the rest.
 //!
-//! Nothing here polls. Each check tells [`Hosts::check_at`] when something will be due, and so does each event
-//! that could end a phase.
+//! Nothing here polls. Each check tells [`Hosts::check_at`] when something will be due, and so does each
+//! event that could end a phase.
 
 use super::fence;
 use crate::actions::tasks;
@@ -11,8 +11,7 @@ use crate::other_services;
 use cloud_state::compute::{
     Fence, FencePhase as Phase, HoldsBy, Host, HostFaultKind, Hosts, SUSPICION, ServersBy, Tables,
 };
-use cloud_state::{Ctx, HostFailure, State, Timestamp};
-use host_state::AgentReport;
+use cloud_state::{HostFailure, State, Timestamp};
 use levels::CloudLevel;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -103,25 +102,6 @@ struct Check<'a> {
     hears_most: bool,
 }
 
-/// Takes what a report says about its host. The report is acknowledged only when this is committed.
-pub fn handle_report(ctx: &Ctx<'_>, state: &mut State, host: &str, report: &AgentReport) {
-    let hosts = &ctx.local.hosts;
-    hosts.record_heartbeat(ctx.now, host);
-    if report.has_booted {
-        hosts.record_boot(ctx.now, host);
-    }
-
-    if report.has_lost_storage && state.level() >= CloudLevel::V5 {
-        state.compute.set_host_fault(host, HostFaultKind::NoStorage, ctx.now.into());
-    } else {
-        state.compute.host_faults.remove(host);
-    }
-
-    if state.compute.fences.get(host).is_some() {
-        hosts.check_at(ctx.now);
-    }
-}
-
 /// The leader calls this at each tick, and when [`Hosts::until_check`] is over.
 pub fn check(state: &mut State, hosts: &Hosts, options: HostFailure, now: Utime) {
     hosts.tick(now);
@@ -182,8 +162,8 @@ fn record_silences(all: &mut Tables, census: &Census, options: HostFailure, now:
     }
 }
 
-/// Gives the missing hosts time to boot, if most hosts have just booted or are still missing: the site has had
-/// a power cut.
+/// Gives the missing hosts time to boot, if most hosts have just booted or are still missing: the site has
+/// had a power cut.
 fn await_boots(all: &mut Tables, hosts: &Hosts, census: &Census, options: HostFailure, now: Utime) {
     let Some(since_first) = census.boots.iter().min().map(|first| now.since(*first)) else { return };
 

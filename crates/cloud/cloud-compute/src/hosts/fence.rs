@@ -212,8 +212,8 @@ pub fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) ->
     left
 }
 
-/// The object of a host's record. An only host needs none. Nor is there one if the hosts' own key may not write
-/// the pool of disks.
+/// The object of a host's record. An only host needs none. Nor is there one if the hosts' own key may not
+/// write the pool of disks.
 pub fn record_object(state: &State, host: &Host) -> Option<Location> {
     let pool = &state.storage().disks.pool;
     let is_needed = state.level() >= CloudLevel::V5 && state.compute.hosts.len() > 1;

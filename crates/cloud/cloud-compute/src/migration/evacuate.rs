@@ -152,8 +152,8 @@ pub fn can_restart_any(state: &State, host: &str) -> bool {
     servers.any(|s| restart_target(state, s, host, Timestamp::default()).is_some())
 }
 
-/// Gives the servers of all fenced hosts other ones, by their priority, while there is capacity. Each keeps its
-/// desired state, and a task that is in progress goes on there.
+/// Gives the servers of all fenced hosts other ones, by their priority, while there is capacity. Each keeps
+/// its desired state, and a task that is in progress goes on there.
 pub fn restart_all(state: &mut State, now: Timestamp) {
     let all = &state.compute;
     let sources = all.fences.iter().filter(|fence| fence.restarts).map(|fence| &fence.host);

@@ -1,5 +1,6 @@
 //! [`Fence`]: keeps a failed host's guests from their disks, so that their servers can start elsewhere.
 
+use super::fence_target::FenceTarget;
 use super::host_probe::HostProbe;
 use super::migration::MigrationsBy;
 use crate::index::{Entries, IndexKey};
@@ -151,21 +152,6 @@ pub enum HoldsBy<'a> {
 }
 
 impl IndexKey<Hold> for HoldsBy<'_> {}
-
-/// The two ways to blocklist a host's guests. The identity is better, but Ceph's own OSDs ignore it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FenceTarget {
-    pub identity: Option<HostIdentity>,
-    /// Unless another host has one of them.
-    pub addresses: Option<BTreeSet<IpAddr>>,
-}
-
-impl FenceTarget {
-    /// Each address that the blocklist may have for it.
-    pub fn entries(&self) -> BTreeSet<IpAddr> {
-        self.addresses.iter().flatten().copied().chain(self.identity.map(HostIdentity::address)).collect()
-    }
-}
 
 /// Work in Ceph for a [`Fence`]. Each job can run twice.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -35,16 +35,3 @@ impl Row for HostFault {
         self.host.clone()
     }
 }
-
-impl super::Tables {
-    pub fn host_fault(&self, host: &str) -> Option<HostFaultKind> {
-        self.host_faults.get(host).map(|fault| fault.kind)
-    }
-
-    /// A fault that goes on keeps its beginning.
-    pub fn set_host_fault(&mut self, host: &str, kind: HostFaultKind, now: Timestamp) {
-        if self.host_fault(host) != Some(kind) {
-            self.host_faults.put(HostFault { host: host.to_owned(), kind, since: now });
-        }
-    }
-}

@@ -1,6 +1,6 @@
 //! [`HostProbe`]: the signs of life that are sought before a host is fenced, and the verdict on them.
 
-use super::fence::FenceTarget;
+use super::fence_target::FenceTarget;
 use crate::storage::Location;
 use core::net::IpAddr;
 use std::collections::BTreeSet;

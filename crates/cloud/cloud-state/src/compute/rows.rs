@@ -3,6 +3,7 @@
 use super::disks::FileSystem;
 use super::fence::{CephAddresses, Fence, Hold};
 use super::host::{Host, Leftover, Stamp};
+use super::host_fault::{HostFault, HostFaultKind};
 use super::server::{Server, ServersBy, Size};
 use crate::index::{Entries, IndexKey};
 use crate::table::{Migration, Row};
@@ -38,7 +39,7 @@ crate::table::tables! {
         /// Under which names their guests do.
         ceph_identities: super::fence::CephIdentity,
         /// Hosts that are silent, or have lost the storage.
-        host_faults: super::host_fault::HostFault,
+        host_faults: HostFault,
         /// Hosts that are fenced, or about to be.
         fences: Fence,
         /// Evacuated servers that wait for a fence.
@@ -71,6 +72,17 @@ crate::table::tables! {
 }
 
 impl Tables {
+    pub fn host_fault(&self, host: &str) -> Option<HostFaultKind> {
+        self.host_faults.get(host).map(|fault| fault.kind)
+    }
+
+    /// A fault that goes on keeps its beginning.
+    pub fn set_host_fault(&mut self, host: &str, kind: HostFaultKind, now: Timestamp) {
+        if self.host_fault(host) != Some(kind) {
+            self.host_faults.put(HostFault { host: host.to_owned(), kind, since: now });
+        }
+    }
+
     /// Stores a server, and lets its hosts know if it is their business.
     pub fn save(&mut self, server: Server) {
         let old = self.servers.get(&server.id);

@@ -1,6 +1,6 @@
 //! Load balancers on the simulated hosts. Their namespaces outlive the agent, but not the power. No address
-//! ever has two holders, unless an administrator has vouched for a host that lived, or a host's agent was dead
-//! or frozen while the host was cut off or lost its guests: such a host cannot close itself.
+//! ever has two holders, unless an administrator has vouched for a host that lived, or a host's agent was
+//! dead or frozen while the host was cut off or lost its guests: such a host cannot close itself.
 //!
 //! The agent's own [`Isolation`] decides when a host closes. No connection breaks in a cut, so the answers
 //! that were on their way arrive when it ends.

@@ -745,7 +745,8 @@ fn run(seed: u64, is_verbose: bool, plant: fn(&mut World)) -> Result<Outcomes, S
     let end = std::panic::catch_unwind(|| {
         let mut run = Run::new(seed, is_verbose);
 
-        // Of five seeds, two have identities from the start, two get them midway, and one has Ceph's monitors.
+        // Of five seeds, two have identities from the start, two get them midway, and one has Ceph's
+        // monitors.
         run.w.is_hyperconverged = seed % 5 < 2;
         run.identities_round = [Some(0), Some(0), Some(20), Some(20), None][seed as usize % 5];
 

@@ -569,8 +569,8 @@ impl World {
         }
     }
 
-    /// True if a guest's disks were all fenced, and then deleted with its server. A silent host may still try to
-    /// start it. The fake hypervisor does, but no QEMU opens an image in the trash.
+    /// True if a guest's disks were all fenced, and then deleted with its server. A silent host may still try
+    /// to start it. The fake hypervisor does, but no QEMU opens an image in the trash.
     fn has_no_disk(&self, guest: &Writer) -> bool {
         let is_deleted = |disk: &String| match disk.strip_prefix("vms/") {
             Some(name) => !self.disks.contains_key(name),

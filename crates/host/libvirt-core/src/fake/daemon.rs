@@ -330,6 +330,41 @@ impl Daemon {
         self.guests.iter().map(machine).collect()
     }
 
+    /// With the events that libvirt sends for it.
+    fn suffer(&mut self, uuid: Uuid, incident: Incident) {
+        if self.live(uuid).is_err() {
+            return;
+        }
+
+        match incident {
+            Incident::Poweroff => {
+                self.push_event(uuid, Lifecycle::Shutdown);
+                self.end(uuid, ShutoffReason::Shutdown);
+            }
+            Incident::Destroy => {
+                self.push_event(uuid, Lifecycle::Terminated);
+                self.end(uuid, ShutoffReason::Destroyed);
+            }
+            Incident::Kill => self.end(uuid, ShutoffReason::Crashed),
+            Incident::Terminate => {
+                self.push_event(uuid, Lifecycle::Terminated);
+                self.end(uuid, ShutoffReason::Shutdown);
+            }
+            Incident::Panic => {
+                // QEMU halts the guest, and libvirt may pass that on before it has handled the panic.
+                self.push_event(uuid, Lifecycle::Suspended);
+                self.push_event(uuid, Lifecycle::Panicked);
+                self.end(uuid, ShutoffReason::Crashed);
+            }
+            Incident::Kdump => self.push_event(uuid, Lifecycle::CrashLoaded),
+            Incident::Watchdog => {
+                let expired = self.by_uuid(uuid).map(Event::WatchdogPoweroff);
+                self.events.extend(expired);
+                self.end(uuid, ShutoffReason::Crashed);
+            }
+        }
+    }
+
     pub(super) fn writers(&self) -> Vec<Writer> {
         let writer = |(uuid, guest): (&Uuid, &Guest)| {
             let live = guest.live.as_ref().filter(|live| !live.is_paused)?;
