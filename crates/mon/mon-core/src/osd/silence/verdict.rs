@@ -103,7 +103,7 @@ impl<'a> Evidence<'a> {
         if silent.is_empty() { self.ends_of_broken_links() } else { silent }
     }
 
-    /// For how long the network as a whole has failed: a host that accuses several is accused by another such.
+    /// For how long the whole network has failed: a host that accuses several is accused by another such.
     pub fn general_fault(&self) -> Option<Duration> {
         let edges = self.edges.iter().filter(|e| e.peer.silence == Silence::Unreachable && !e.is_of_newcomer);
         let mut accused_by: BTreeMap<IpAddr, BTreeSet<IpAddr>> = BTreeMap::new();
@@ -119,7 +119,7 @@ impl<'a> Evidence<'a> {
         self.cut_off_from.get(&host).map_or(0, BTreeSet::len)
     }
 
-    /// The greatest is blamed first. A host that was down last may have stale copies, or half of its OSDs down.
+    /// The greatest is blamed first. The host that was down last may have stale copies, or be half down.
     fn blame(&self, host: IpAddr) -> (usize, Epoch, Reverse<usize>, IpAddr) {
         let osds = self.map.osds().filter(|osd| self.map.host_of(*osd) == Some(host));
         let last_down = osds.filter_map(|osd| Some(self.map.info(osd)?.down_at)).max().unwrap_or_default();
