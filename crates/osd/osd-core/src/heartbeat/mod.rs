@@ -28,6 +28,9 @@ pub(crate) const JUMBO_PING_BYTES: u32 = 9216;
 const PINGS_IN_FLIGHT_MAX: usize = 64;
 /// A watched peer gets so many pings within the host grace.
 const PINGS_PER_HOST_GRACE: u32 = 8;
+/// Each so many of them fills a jumbo frame. All links of a port that loses those must jam before the
+/// monitors judge the first, or they could blame its sound end.
+const JUMBO_EVERY: u64 = 3;
 /// Ticks come each second at least. After a longer gap we were the ones who stood still.
 const TICK_GAP_MAX: Duration = Duration::from_millis(1500);
 
@@ -196,6 +199,7 @@ pub struct Heartbeats {
     peers: BTreeMap<OsdId, Peer>,
     last_round: Option<Utime>,
     last_quick_round: Option<Utime>,
+    quick_rounds: u64,
     last_tick: Option<Utime>,
     /// Since then this process has not stood still. No quick judgement counts the time before.
     awake_since: Utime,
@@ -209,6 +213,7 @@ impl Heartbeats {
             peers: BTreeMap::new(),
             last_round: None,
             last_quick_round: None,
+            quick_rounds: 0,
             last_tick: None,
             awake_since: Utime::ZERO,
         }
@@ -295,11 +300,7 @@ impl Heartbeats {
         let is_quick = self.config.quick_round().is_some();
         for (osd, peer) in &mut self.peers {
             for net in HbNet::BOTH {
-                let bytes = match peer.who.place {
-                    _ if is_quick && peer.sides[net as usize].is_backlogged() => 0,
-                    Place::Watched => JUMBO_PING_BYTES,
-                    Place::ThisHost | Place::OtherHost => PING_BYTES,
-                };
+                let bytes = if is_quick && peer.sides[net as usize].is_backlogged() { 0 } else { PING_BYTES };
                 out.push(peer.ping(now, *osd, net, bytes));
             }
         }
@@ -312,6 +313,9 @@ impl Heartbeats {
         has_lease_in_use: impl Fn(OsdId) -> bool,
         out: &mut Vec<HbAction>,
     ) {
+        self.quick_rounds += 1;
+        let is_jumbo = self.quick_rounds.is_multiple_of(JUMBO_EVERY);
+
         let pause_max = self.config.host_grace / 2;
         for (osd, peer) in &mut self.peers {
             for net in HbNet::BOTH {
@@ -322,6 +326,7 @@ impl Heartbeats {
 
                 let (rounds, bytes) = match peer.who.place {
                     Place::Watched if side.is_backlogged() => (4, 0),
+                    Place::Watched if is_jumbo => (0, JUMBO_PING_BYTES),
                     Place::Watched => (1, PING_BYTES),
                     _ if net == HbNet::Back && !side.is_backlogged() && has_lease_in_use(*osd) => (2, 0),
                     // The ping may have been lost with its connection, which the next one opens again.

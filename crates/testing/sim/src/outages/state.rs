@@ -51,8 +51,8 @@ impl Outage {
             Outage::Link | Outage::LargeFrames(..2000) => 4 * SEC,
             // Then it also earns leases to the last, and never learns that it is down.
             Outage::Inbound => 6 * SEC,
-            // Only the pings of each full round are so large.
-            Outage::LargeFrames(_) => 10 * SEC,
+            // Only each third ping is so large.
+            Outage::LargeFrames(_) => 5 * SEC,
             Outage::Frozen if osds_per_host > 1 => 6 * SEC,
             Outage::Frozen => 22 * SEC,
             Outage::Loss => 10 * SEC,
