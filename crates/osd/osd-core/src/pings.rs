@@ -16,8 +16,8 @@ use types::{AddrVec, Epoch, OsdId, Utime};
 
 /// An OSD whose lease is lacking is asked for it no more often than this, or thrice within a lease.
 const LEASE_AGAIN: Duration = Duration::from_secs(1);
-/// PGs that wait for the end of an old lease look so often.
-const LEASE_POLL: Duration = Duration::from_millis(200);
+/// Ticks come so often while PGs wait for leases, or the OSD for its peers.
+const POLL: Duration = Duration::from_millis(200);
 /// A short lease is renewed for so long after its last use.
 const LEASE_KEPT: Duration = Duration::from_secs(30);
 /// A peer that has left a ping unanswered for so long may be the reason for which we are marked down.
@@ -170,8 +170,9 @@ impl OsdCore {
 
     /// How soon pings or leases need the next tick.
     pub(crate) fn next_ping(&self) -> Duration {
-        let poll = if self.lease_work.waiting.is_empty() { Duration::MAX } else { LEASE_POLL };
-        if self.phase == Phase::Active { self.hb.next_round(self.hb_now()).min(poll) } else { Duration::MAX }
+        let is_waiting = !self.lease_work.waiting.is_empty() || self.reach.is_some();
+        let poll = if is_waiting { POLL } else { Duration::MAX };
+        if self.phase == Phase::Active { self.hb.next_round(self.hb_now()).min(poll) } else { poll }
     }
 
     /// Settles the leases after an event: asks for those that PGs lack, and tells waiting PGs of new ones.
