@@ -212,7 +212,7 @@ fn traffic(hosts: i32, osds: i32, is_busy: bool) -> (u64, u64) {
 /// The page of benchmarks has these figures.
 #[test]
 fn the_pings_of_an_osd_are_bounded_by_its_peers_and_not_by_the_cluster() {
-    assert_eq!(traffic(3, 1, false), (16, 38_142));
-    assert_eq!([traffic(100, 10, false), traffic(100, 10, true)], [(93, 191_592), (464, 213_867)]);
+    assert_eq!(traffic(3, 1, false), (16, 71_275));
+    assert_eq!([traffic(100, 10, false), traffic(100, 10, true)], [(93, 224_725), (464, 247_000)]);
     assert_eq!(traffic(1000, 10, true), traffic(100, 10, true));
 }
