@@ -30,7 +30,11 @@ class TrafficLab(BalancerLab):
         super().__init__(folder)
         for number in 1, 2:
             self.add_host(number, "--bridge", "public:br-ext")
-            sh(f"h{number}", "ip link add br-ext address 02:00:00:00:00:01 up type bridge")
+            sh(f"h{number}", f"ip link add br-ext address 02:00:00:00:00:0{number} up type bridge")
+
+        # A drain moves the router, so both hosts are on the public network.
+        sh("h1", "ip link add uplink up master br-ext type veth peer uplink netns h2")
+        sh("h2", "ip link set uplink up master br-ext")
         sh("h1", "ip address add 203.0.113.1/24 dev br-ext")
         self.start("h1")
 
