@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import signal
 import sys
 from collections.abc import Generator
 from pathlib import Path
@@ -46,27 +45,10 @@ def leads_elsewhere(variable: str) -> bool:
     return is_proxy or variable.startswith(("OS_", "AWS_")) or variable in ("CEPH_CONF", "CEPH_ARGS", "LOLIGO_DIR")
 
 
-def remove_clusters_at_sigterm() -> None:
-    """`cargo xtask test` stops a job by SIGTERM to all its processes. Fixtures would wait for the dead daemons."""
-    runner = os.getpid()
-
-    def end(number: int, _frame: Any) -> None:
-        # A test's forked workers inherit this handler.
-        if os.getpid() == runner:
-            for cluster in CLUSTERS:
-                shutil.rmtree(cluster.dir, ignore_errors=True)
-
-        signal.signal(number, signal.SIG_DFL)
-        signal.raise_signal(number)
-
-    signal.signal(signal.SIGTERM, end)
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_cmdline_main(config: pytest.Config) -> None:
     """Starts pytest again with a network, mounts and processes of its own."""
     if "LOLIGO_ISOLATED" in os.environ:
-        remove_clusters_at_sigterm()
         return
 
     # These run no test.
