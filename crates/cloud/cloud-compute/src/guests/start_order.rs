@@ -82,7 +82,9 @@ impl Missing {
     fn of(all: &Tables, hosts: &Hosts, project: &str, now: Utime) -> Missing {
         let mut missing = Missing::default();
         for server in all.servers.by(ServersBy::Project(project)) {
-            let (Some(order), Some(host)) = (order_of(server), &server.host) else { continue };
+            let Some(order) = order_of(server) else { continue };
+            let Some(host) = &server.host else { continue };
+
             let lowest = if all.ordered_starts.get(&server.id).is_some() {
                 &mut missing.on_their_way
             } else if all.is_fencing(host) || !hosts.has_heartbeat_within(now, host, SUSPICION) {
