@@ -178,14 +178,16 @@ impl Meeting {
 /// The sites, each made when it is first needed, and what the meetings on them have shown.
 struct Walk {
     empty: Site,
-    sites: BTreeMap<(Disk, &'static str), Site>,
+    /// Boxed, since a node of the map passes the stack, which has no room for eleven sites.
+    sites: BTreeMap<(Disk, &'static str), Box<Site>>,
     findings: Vec<String>,
 }
 
 impl Walk {
     fn meeting(&mut self, disk: Disk, volume_type: &'static str) -> Meeting {
-        let site = self.sites.entry((disk, volume_type));
-        Meeting::new(site.or_insert_with(|| self.empty.with_disk(disk, volume_type)).fork())
+        let entry = self.sites.entry((disk, volume_type));
+        let site = entry.or_insert_with(|| Box::new(self.empty.with_disk(disk, volume_type)));
+        Meeting::new(site.fork())
     }
 
     /// Lets one way to a holder meet all actions. False if it fits none of their disks.
