@@ -30,6 +30,8 @@ const SMALL_BYTES: u64 = 64 << 10;
 const CLONE_RECORD_BYTES: u64 = 8 << 10;
 /// A copy that had no space for recovery is tried again after this.
 const AGAIN: Duration = Duration::from_secs(5);
+/// When so many requests find that a new reservation is used up, the others wait for the next one.
+const REFUSALS_MAX: usize = 8;
 
 fn whole_units(off: u64, len: u64) -> u64 {
     if len == 0 { 0 } else { ((off + len).div_ceil(UNIT_BYTES) - off / UNIT_BYTES) * UNIT_BYTES }
@@ -127,6 +129,20 @@ impl Pg {
         for head in std::mem::take(&mut self.primary.waiting_for_space) {
             self.object_ready(ctx, &head);
         }
+    }
+
+    /// A nearly full copy reserves for one change at a time, so trying all for each would take quadratic time.
+    /// A small change that stands behind large ones has its turn at the next tick.
+    pub(crate) fn use_reserved_space(&mut self, ctx: &mut PgCtx<'_>) {
+        let mut untried = std::mem::take(&mut self.primary.waiting_for_space);
+        while self.primary.waiting_for_space.len() < REFUSALS_MAX
+            && let Some(head) = untried.pop_first()
+        {
+            self.object_ready(ctx, &head);
+        }
+
+        let refused = std::mem::replace(&mut self.primary.waiting_for_space, untried);
+        self.primary.waiting_for_space.extend(refused);
     }
 
     // ---- recovery ---------------------------------------------------------------------------------------

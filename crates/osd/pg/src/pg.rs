@@ -392,7 +392,7 @@ impl Pg {
                 self.forget_the_dead(ctx);
                 self.resume(ctx);
             }
-            PgEvent::SpaceReserved => self.retry_for_space(ctx),
+            PgEvent::SpaceReserved => self.use_reserved_space(ctx),
             PgEvent::Fetched => self.fetched(ctx),
             PgEvent::BudgetRefilled => self.run_jobs(ctx),
             PgEvent::ReservationChanged => {
