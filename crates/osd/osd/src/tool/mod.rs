@@ -57,7 +57,7 @@ fn remove(args: &Args) -> anyhow::Result<()> {
 
 fn mark_complete(args: &Args) -> anyhow::Result<()> {
     let mut osd = args.open_to_write()?;
-    let txn = args.stored_pg(osd.store())?.mark_complete(osd.superblock.newest_map, osd.store().level());
+    let txn = args.stored_pg(osd.store())?.mark_complete(osd.store(), osd.superblock.newest_map);
     osd.queue(txn)?;
     osd.close()?;
     args.done("Marking complete succeeded")

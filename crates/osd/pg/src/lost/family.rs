@@ -7,7 +7,7 @@ use crate::exec::{ExecCtx, Outcome};
 use crate::info::PgCounters;
 use crate::log::{EntryKind, LogEntry};
 use bytes::Bytes;
-use objstore::{Transaction, TxnOp};
+use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_ops::info::{OI_ATTR, SS_ATTR, oi_flag};
 use osd_ops::snap::SnapMapper;
 use osd_ops::{ObjectInfo, SnapSet};
@@ -74,26 +74,14 @@ pub(super) fn give_up(
     head: &HObject,
     fates: &BTreeMap<HObject, Fate>,
 ) -> Result<Outcome, Errno> {
-    let stored = stored_family(exec, head, fates)?;
-    let old_snapset: SnapSet = attr(exec, head, SS_ATTR).unwrap_or_default();
+    let stored = stored_family(exec.store, exec.coll, head, |oid| fates.contains_key(oid))?;
+    let old_snapset: SnapSet = attr(exec.store, exec.coll, head, SS_ATTR).unwrap_or_default();
     let head_fate = fates.get(head);
     let stays = |oid: &HObject| fates.get(oid).is_none_or(|fate| fate.revert);
     let mut left: BTreeMap<HObject, ObjectInfo> = stored.clone();
     left.retain(|oid, _| stays(oid));
     let mut change = Change { exec, txn: Transaction::new(), entries: Vec::new() };
-
-    let mut snapset = SnapSet { seq: old_snapset.seq, ..SnapSet::default() };
-    for (clone, info) in left.iter().filter(|(oid, _)| !oid.is_head()) {
-        // A lost head's snap set is older than the index, and a reverted clone's entry older than the head.
-        let by_head = old_snapset.clone_snaps.get(&clone.snap).cloned();
-        let by_index = SnapMapper::new(exec.coll).snaps_of(exec.store, clone)?;
-        let snaps = if head_fate.is_some() { by_index.or(by_head) } else { by_head.or(by_index) };
-        snapset.seq = snapset.seq.max(clone.snap);
-        snapset.clones.push(clone.snap);
-        snapset.clone_size.insert(clone.snap, info.size);
-        snapset.clone_snaps.insert(clone.snap, snaps.unwrap_or_else(|| vec![clone.snap]));
-    }
-    keep_overlaps(&old_snapset, &mut snapset, head_fate.is_none());
+    let snapset = snapset_of(exec.store, exec.coll, &left, &old_snapset, head_fate.is_none())?;
 
     for (clone, fate) in fates.iter().filter(|(oid, _)| !oid.is_head()) {
         match left.get(clone) {
@@ -131,21 +119,46 @@ pub(super) fn give_up(
     Ok(Outcome { txn, entries, delta, user_version: exec.last_user_version, ..Outcome::default() })
 }
 
+/// The snap set of a family that consists of `objects`. With `same_head`, `old` is of the head that stays.
+pub(crate) fn snapset_of(
+    store: &dyn ObjectStore,
+    coll: CollId,
+    objects: &BTreeMap<HObject, ObjectInfo>,
+    old: &SnapSet,
+    same_head: bool,
+) -> Result<SnapSet, Errno> {
+    let mut snapset = SnapSet { seq: old.seq, ..SnapSet::default() };
+    for (clone, info) in objects.iter().filter(|(oid, _)| !oid.is_head()) {
+        // A lost head's snap set is older than the index, and a reverted clone's entry older than the head.
+        let by_head = old.clone_snaps.get(&clone.snap).cloned();
+        let by_index = SnapMapper::new(coll).snaps_of(store, clone)?;
+        let snaps = if same_head { by_head.or(by_index) } else { by_index.or(by_head) };
+        snapset.seq = snapset.seq.max(clone.snap);
+        snapset.clones.push(clone.snap);
+        snapset.clone_size.insert(clone.snap, info.size);
+        snapset.clone_snaps.insert(clone.snap, snaps.unwrap_or_else(|| vec![clone.snap]));
+    }
+
+    keep_overlaps(old, &mut snapset, same_head);
+    Ok(snapset)
+}
+
 /// The infos of the family's stored objects. Only that of a lost object may be unreadable.
-fn stored_family(
-    exec: &ExecCtx<'_>,
+pub(crate) fn stored_family(
+    store: &dyn ObjectStore,
+    coll: CollId,
     head: &HObject,
-    fates: &BTreeMap<HObject, Fate>,
+    is_lost: impl Fn(&HObject) -> bool,
 ) -> Result<BTreeMap<HObject, ObjectInfo>, Errno> {
     let mut family = BTreeMap::new();
     let mut from = head.at(SnapId(0));
     loop {
-        let next = exec.store.list(exec.coll, &from, 1).map_err(|_| Errno::EIO)?.pop();
+        let next = store.list(coll, &from, 1).map_err(|_| Errno::EIO)?.pop();
         let Some(oid) = next.filter(|oid| oid.head() == *head) else { return Ok(family) };
         from = oid.at(SnapId(oid.snap.0.saturating_add(1)));
-        match attr::<ObjectInfo>(exec, &oid, OI_ATTR) {
+        match attr::<ObjectInfo>(store, coll, &oid, OI_ATTR) {
             Some(info) => drop(family.insert(oid.clone(), ObjectInfo { soid: oid.clone(), ..info })),
-            None if fates.contains_key(&oid) => {}
+            None if is_lost(&oid) => {}
             None => return Err(Errno::EIO),
         }
 
@@ -155,8 +168,13 @@ fn stored_family(
     }
 }
 
-fn attr<T: denc::Decode>(exec: &ExecCtx<'_>, oid: &HObject, name: &[u8]) -> Option<T> {
-    denc::from_bytes(&exec.store.getattr(exec.coll, oid, name).ok()??).ok()
+pub(crate) fn attr<T: denc::Decode>(
+    store: &dyn ObjectStore,
+    coll: CollId,
+    oid: &HObject,
+    name: &[u8],
+) -> Option<T> {
+    denc::from_bytes(&store.getattr(coll, oid, name).ok()??).ok()
 }
 
 /// A clone keeps its overlap while the next newer object is the same. An empty overlap is always right.

@@ -8,7 +8,7 @@
 //! - Giving up is a change in the log, so a copy that returns later follows it.
 //! - A head and its clones change together: the snap set names exactly the clones that are left.
 
-mod family;
+pub(crate) mod family;
 pub(crate) mod state;
 
 pub use state::{LostError, LostMode, SourceStatus};

@@ -3,6 +3,7 @@
 //! An export holds what a PG means, not how a store keeps it. An import writes it at the target's level.
 
 mod export;
+mod families;
 mod format;
 mod import;
 
@@ -66,20 +67,22 @@ impl StoredPg {
     }
 
     /// The change that declares this copy whole, and newer than all that served before `epoch`.
-    pub fn mark_complete(mut self, epoch: Epoch, level: StorageLevel) -> Transaction {
+    pub fn mark_complete(mut self, store: &dyn ObjectStore, epoch: Epoch) -> Transaction {
+        let mut txn = Transaction::new();
+
         // The log does not say which objects this copy lacks. Other copies would keep them, and later changes
         // would give other bytes there. So the PG begins anew, which makes backfill compare every object.
         if self.info.is_incomplete() {
             self.info.history.epoch_created = epoch;
+            families::reconcile(store, &self, &mut txn);
         }
 
-        self.info.counters.invalid |= level >= StorageLevel::V2;
+        self.info.counters.invalid |= store.level() >= StorageLevel::V2;
         self.info.last_backfill = HObject::MAX;
         self.info.last_epoch_started = epoch;
         self.info.history.last_epoch_started = epoch;
         self.past.clear();
 
-        let mut txn = Transaction::new();
         self.save(MetaDelta::default(), &mut txn);
         txn
     }

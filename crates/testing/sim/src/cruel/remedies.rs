@@ -113,7 +113,7 @@ impl World {
         self.trace.line(self.now, || format!("operator: mark-complete of pg {pg} on osd.{osd}"));
         self.edit_store(osd, |store| {
             let stored = StoredPg::load(store, pgid).ok();
-            stored.map_or_else(Transaction::new, |stored| stored.mark_complete(epoch, store.level()))
+            stored.map_or_else(Transaction::new, |stored| stored.mark_complete(store, epoch))
         });
         self.count("mark-complete");
     }

@@ -301,7 +301,7 @@ fn a_partial_copy_serves_when_it_is_marked_complete() {
     sim.kill(2);
     let epoch = sim.nodes[2].epoch;
     let store = &mut sim.nodes[2].store;
-    let txn = StoredPg::load(store, PGID).unwrap().mark_complete(epoch, store.level());
+    let txn = StoredPg::load(store, PGID).unwrap().mark_complete(store, epoch);
     store.queue(txn, objstore::CommitToken(0)).unwrap();
     store.commit_one();
     let saved = contents(store);
@@ -309,6 +309,37 @@ fn a_partial_copy_serves_when_it_is_marked_complete() {
     sim.come_to_rest();
     assert!(sim.is_clean() && !saved.is_empty(), "{}", sim.dump());
     assert_eq!(contents(&sim.nodes[3].store), saved);
+}
+
+#[test]
+fn heads_and_clones_of_a_partial_copy_agree_once_it_is_marked_complete() {
+    let mut sim = Sim::pair(1, 8, None);
+    ["no clone", "no head"].into_iter().for_each(|name| sim.put(name, "old"));
+    let snap = sim.snapshot();
+    ["no clone", "no head"].into_iter().for_each(|name| sim.put(name, "new"));
+    sim.come_to_rest();
+    [0, 1].into_iter().for_each(|n| sim.kill(n));
+    sim.come_to_rest();
+    sim.declare_lost(1);
+
+    let epoch = sim.nodes[2].epoch;
+    let store = &mut sim.nodes[0].store;
+    let mut txn = StoredPg::load(store, PGID).unwrap().mark_incomplete();
+    for oid in [Sim::object("no clone").at(snap), Sim::object("no head")] {
+        pg::offline::remove_object(store, PGID, &oid, &mut txn);
+    }
+    store.queue(txn, objstore::CommitToken(0)).unwrap();
+    store.commit_one();
+
+    let txn = StoredPg::load(store, PGID).unwrap().mark_complete(store, epoch);
+    store.queue(txn, objstore::CommitToken(0)).unwrap();
+    store.commit_one();
+    sim.restart(0);
+    sim.come_to_rest();
+
+    assert!(sim.is_clean(), "{}", sim.dump());
+    assert_eq!(sim.read_at("no clone", snap), Err(ENOENT));
+    assert_eq!(sim.read_at("no head", snap), Ok("old".to_owned()));
 }
 
 #[test]
@@ -337,7 +368,7 @@ fn a_further_partial_copy_becomes_like_the_one_that_is_marked_complete() {
 
     let epoch = sim.nodes[3].epoch;
     let store = &mut sim.nodes[2].store;
-    let txn = StoredPg::load(store, PGID).unwrap().mark_complete(epoch, store.level());
+    let txn = StoredPg::load(store, PGID).unwrap().mark_complete(store, epoch);
     store.queue(txn, objstore::CommitToken(0)).unwrap();
     store.commit_one();
 
