@@ -22,6 +22,8 @@ from harness.wait import wait_for, wait_until
 CUTS = 10
 STOCK_CUTS = 3
 IDLE_SECONDS = 60
+# An OSD's pings in a second, by the test of `osd_core::heartbeat`. Among six OSDs each watches two, as among three.
+PINGS = {"3 OSDs": 16, "1,000 idle OSDs": 93, "1,000 busy OSDs": 464}
 # A process that starts honours the long leases that the one before it may have granted.
 LONGEST_LEASE_SECONDS = 16
 
@@ -134,12 +136,23 @@ def measure_idle(hosts: StorageHosts) -> None:
         rows = [line.split() for line in run("ip netns exec h0 cat /proc/net/dev").splitlines()]
         return sum(int(row[9]) for row in rows if row[0].removesuffix(":") in NETWORKS)
 
+    def percent_of_a_core() -> float:
+        before = cpu_seconds()
+        time.sleep(IDLE_SECONDS)
+        return (cpu_seconds() - before) / IDLE_SECONDS * 100
+
     wait_until_well(hosts)
-    cpu_before = cpu_seconds()
     bytes_before = sent_bytes()
-    time.sleep(IDLE_SECONDS)
-    report("an idle OSD, % of a core", (cpu_seconds() - cpu_before) / IDLE_SECONDS * 100)
+    with_pings = percent_of_a_core()
+    report("an idle OSD, % of a core", with_pings)
     report("an idle host with two OSDs sends, kB/s", (sent_bytes() - bytes_before) / IDLE_SECONDS / 1000)
+
+    hosts.ceph("config set osd osd_heartbeat_host_grace 0")
+    wait_until_well(hosts)
+    for_each_ping = (with_pings - percent_of_a_core()) / PINGS["3 OSDs"]
+    hosts.ceph("config rm osd osd_heartbeat_host_grace")
+    for cluster, pings in PINGS.items():
+        report(f"an OSD's pings among {cluster}, % of a core", for_each_ping * pings)
 
 
 def measure(folder: Path, is_stock: bool) -> None:

@@ -13,6 +13,8 @@ use types::{EntityType, Epoch};
 
 /// A silence is reported so often within the host grace. The monitors go only by fresh reports.
 const REPORTS_PER_HOST_GRACE: u32 = 4;
+/// And so often in its first two graces, since the verdict waits for the report that shows it long enough.
+const EARLY_REPORTS_PER_HOST_GRACE: u32 = 10;
 /// A client that lacks more maps asks a monitor for the older ones.
 const PUSHED_MAPS_MAX: u32 = 8;
 
@@ -55,12 +57,10 @@ impl OsdCore {
     fn silence_interval(&self, peers: &[SilentPeer]) -> Option<Duration> {
         let config = self.hb.config();
         let is_active = self.phase == Phase::Active;
-        if !peers.is_empty() {
-            return Some(if is_active {
-                config.host_grace / REPORTS_PER_HOST_GRACE
-            } else {
-                config.report_again
-            });
+        if let Some(shortest) = peers.iter().map(|peer| peer.silent_for).min() {
+            let is_early = shortest < 2 * config.host_grace;
+            let reports = if is_early { EARLY_REPORTS_PER_HOST_GRACE } else { REPORTS_PER_HOST_GRACE };
+            return Some(if is_active { config.host_grace / reports } else { config.report_again });
         }
 
         // No other host can witness that we live, and an OSD that is down may say that we do not.

@@ -308,3 +308,30 @@ fn a_pause_of_the_whole_network_marks_nobody_down() {
     c.report(2, &[unreachable(0, 10)]);
     assert_eq!(c.down(), [2], "that link is really broken");
 }
+
+#[test]
+fn no_reports_of_a_single_host_mark_down_more_than_one_host() {
+    for seed in 0..30 {
+        let mut rng = rng::Rng::stream(seed, 0);
+        let mut c = Hosts::new(3);
+        let sizes = Silence::LargePingsLost { passing_bytes: u32::MAX, lost_bytes: 0 };
+
+        for _ in 0..20 {
+            let odd_peer = |_| SilentPeer {
+                osd: OsdId(*rng.pick(&[i32::MIN, -1, 0, 1, 2, 3, 4, 5, 6, i32::MAX])),
+                net: *rng.pick(&HbNet::BOTH),
+                silence: *rng.pick(&[Silence::Unreachable, Silence::Unanswered, sizes]),
+                silent_for: Duration::from_millis(*rng.pick(&[0, 2_000, 5_000, u32::MAX.into()])),
+                is_heard: rng.chance(500),
+                has_answered: rng.chance(500),
+            };
+            let peers: Vec<SilentPeer> = (0..12).map(odd_peer).collect();
+            c.report(rng.below(2) as i32, &peers);
+            c.health();
+        }
+
+        let mut hosts: Vec<i32> = c.down().iter().map(|osd| osd / 2).collect();
+        hosts.dedup();
+        assert!(hosts.len() <= 1, "seed {seed}: {:?}", c.down());
+    }
+}

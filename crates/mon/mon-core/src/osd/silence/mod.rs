@@ -55,8 +55,14 @@ impl Silences {
             return;
         }
 
-        let accuses = !m.peers.is_empty();
-        self.reports.insert(from, Report { at: v.now, epoch: m.epoch, peers: m.peers });
+        // So the map bounds what a review costs, and not the sender.
+        let mut peers = m.peers;
+        peers.retain(|peer| v.osd.map.exists(peer.osd));
+        peers.sort_by_key(|peer| (peer.osd, peer.net));
+        peers.dedup_by_key(|peer| (peer.osd, peer.net));
+
+        let accuses = !peers.is_empty();
+        self.reports.insert(from, Report { at: v.now, epoch: m.epoch, peers });
 
         let is_due =
             self.reports.len() <= PROMPT_REPORTERS_MAX || v.now.since(self.reviewed_at) >= REVIEW_INTERVAL;
