@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use cmdline::{CephArgs, Output};
 use iscsi_core::Iqn;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 const PORT: u16 = 3260;
@@ -49,6 +49,9 @@ pub struct Serve {
     /// The address at which initiators reach this gateway, and no other [default: that of --listen]
     #[arg(long, value_name = "ADDRESS[:PORT]", value_parser = address)]
     pub portal: Option<SocketAddr>,
+    /// A spare address that one living gateway holds, for initiators that know only one portal
+    #[arg(long, value_name = "IPV4")]
+    pub shared_address: Option<Ipv4Addr>,
     /// Log into this file, and reopen it at SIGHUP [default: the option log_file, or stderr]
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<String>,

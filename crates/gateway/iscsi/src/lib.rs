@@ -8,6 +8,7 @@ mod cluster;
 mod commands;
 mod secrets;
 mod serve;
+mod shared_address;
 
 // That crate has compiled the large operations on images: see `rbd_core::instantiate`.
 use rbd as _;

@@ -1,10 +1,11 @@
 //! `loligo iscsi serve`: the listener, the sockets, and a new client of the cluster after each fence.
 
 use crate::args::{Cluster, Serve};
+use crate::shared_address;
 use anyhow::{Context as _, ensure};
 use bytes::BytesMut;
 use iscsi_core::{Gateway, Transport};
-use rados::{Conf, Local};
+use rados::{Conf, Local, Pool};
 use runtime::{Service, daemon};
 use rustix::net::sockopt;
 use std::io::{self, IoSlice};
@@ -15,7 +16,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::spawn_local;
+use tokio::task::{JoinSet, spawn_local};
 
 /// An initiator that is silent for so long is probed by TCP.
 const KEEPALIVE: Duration = Duration::from_secs(10);
@@ -62,26 +63,39 @@ pub async fn run(cluster: &Cluster, args: &Serve) -> anyhow::Result<()> {
         "initiators cannot be sent to {portal}: name their address of this gateway by --portal"
     );
 
+    let mut listeners = vec![listener.clone()];
+    if let Some(ip) = args.shared_address {
+        ensure!(portal.ip() != ip, "{ip} is shared, and so cannot be this gateway's own address");
+        listeners.extend(shared_address::listen(ip, listener.local_addr()?)?.map(Rc::new));
+    }
+
     let mut stop = pin!(service.stopped());
     loop {
-        let (rados, gateway) = tokio::select! {
+        let (pool, gateway) = tokio::select! {
             started = start(cluster, &conf, portal) => started?,
             () = &mut stop => return Ok(()),
         };
         tracing::info!("the gateway serves at {portal}");
 
-        let accepting = spawn_local(accept(listener.clone(), gateway.clone()));
+        let mut tasks = JoinSet::new();
+        for listener in &listeners {
+            tasks.spawn_local(accept(listener.clone(), gateway.clone()));
+        }
+        if let Some(ip) = args.shared_address {
+            tasks.spawn_local(shared_address::compete(pool.clone(), ip));
+        }
+
         let is_fenced = tokio::select! {
             () = gateway.until_fenced() => true,
             () = &mut stop => false,
         };
-        accepting.abort();
+        tasks.shutdown().await;
         if is_fenced {
             tracing::warn!("the gateway was fenced: it drops its sessions, and joins the cluster anew");
         }
 
         gateway.stop().await;
-        rados.close_admin();
+        pool.rados.close_admin();
         if !is_fenced {
             tracing::info!("the gateway has stopped");
             return Ok(());
@@ -93,13 +107,12 @@ async fn start(
     cluster: &Cluster,
     conf: &Conf,
     portal: SocketAddr,
-) -> anyhow::Result<(Local, Rc<Gateway<Local>>)> {
+) -> anyhow::Result<(Pool<Local>, Rc<Gateway<Local>>)> {
     let pool = cluster.connect(conf).await?;
-    let rados = pool.rados.clone();
-    let addr = *rados.addrs().0.first().context("the monitors did not tell this client's address")?;
-    let gateway = Gateway::start(pool, portal, addr).await?;
-    rados.open_admin();
-    Ok((rados, gateway))
+    let addr = *pool.rados.addrs().0.first().context("the monitors did not tell this client's address")?;
+    let gateway = Gateway::start(pool.clone(), portal, addr).await?;
+    pool.rados.open_admin();
+    Ok((pool, gateway))
 }
 
 async fn accept(listener: Rc<TcpListener>, gateway: Rc<Gateway<Local>>) {

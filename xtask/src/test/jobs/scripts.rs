@@ -120,6 +120,7 @@ pub const SCRIPTS: &[Row] = &[
     ("import/openstack", "tools cloud host", 800, 2.0),
     ("iscsi/conformance", "gateway", 130, 0.8),
     ("iscsi/linux", "gateway cloud host", 60, 0.8),
+    ("iscsi/shared_address", "gateway host", 60, 0.3),
     ("iscsi/takeover", "gateway", 50, 0.2),
     ("k_rights", "mon", 20, 0.7),
     ("kernel/cephfs", "wire fs", 25, 0.7),
