@@ -55,6 +55,8 @@ pub struct Isolation {
     last_probe: Option<Duration>,
     /// The host's record in the storage no longer keeps the cloud from fencing it.
     has_lost_storage: bool,
+    /// See [`Renewals::shows_no_fence`].
+    sees_no_fence: bool,
     is_cut_off: bool,
     /// The host that is cut off has taken its closed state, whole.
     is_closed: bool,
@@ -156,6 +158,7 @@ impl Isolation {
     /// off whomever it reaches. The next round of probes closes it.
     pub fn renewed(&mut self, now: Duration, renewals: &Renewals) {
         self.has_lost_storage = renewals.has_lost_storage();
+        self.sees_no_fence = renewals.shows_no_fence();
         self.is_cut_off |= renewals.is_fenced() && !self.contact.is_recent(now);
     }
 
@@ -164,7 +167,11 @@ impl Isolation {
     /// again, until [`Isolation::closed`] confirms it.
     pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<Closing> {
         self.last_probe = Some(now);
-        self.is_cut_off |= is_isolated(members, peers, self.has_lost_storage);
+
+        // Closing the last host would stop everything. If another one returns and takes over, the fence shows.
+        let is_last_host = self.state.as_ref().is_some_and(|state| peers_of(state).is_empty());
+        let stays_open = is_last_host && self.sees_no_fence;
+        self.is_cut_off |= !stays_open && is_isolated(members, peers, self.has_lost_storage);
         if !self.is_cut_off || self.is_closed {
             return None;
         }
@@ -179,6 +186,13 @@ impl Isolation {
     /// The [`Closing`] that [`Isolation::probed`] gave is done, without a fault.
     pub fn closed(&mut self) {
         self.is_closed = self.is_cut_off;
+    }
+
+    /// True if the host's routers and balancers may silence their copies elsewhere. After a gap in its
+    /// heartbeats the host first gives the cloud time to tell it what has moved.
+    pub fn may_claim(&self, now: Duration) -> bool {
+        let is_settled = self.unbroken_since.0.is_some_and(|since| now >= since + CONTACT_MAX);
+        is_settled && self.contact.is_recent(now) && !self.is_cut_off
     }
 
     /// True from the probes that found the host cut off until it takes a desired state again.

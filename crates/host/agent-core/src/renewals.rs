@@ -21,6 +21,7 @@ pub enum RenewalOutcome {
 pub struct Renewals {
     failures_in_a_row: u32,
     is_fenced: bool,
+    has_had_answer: bool,
 }
 
 impl Renewals {
@@ -29,6 +30,7 @@ impl Renewals {
             self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         } else {
             self.failures_in_a_row = 0;
+            self.has_had_answer = true;
             self.is_fenced = outcome == RenewalOutcome::Fenced;
         }
     }
@@ -36,6 +38,11 @@ impl Renewals {
     /// As [`host_state::AgentReport::has_lost_storage`].
     pub fn has_lost_storage(&self) -> bool {
         self.failures_in_a_row >= FAILURES_FOR_LOSS
+    }
+
+    /// True while the host would hear of its fence, and has not.
+    pub fn shows_no_fence(&self) -> bool {
+        self.has_had_answer && !self.has_lost_storage() && !self.is_fenced
     }
 
     /// True if the storage's last answer has shown the host's fence.

@@ -90,6 +90,11 @@ impl Isolation {
         self.core.borrow_mut().renewed(self.began.elapsed(), renewals);
     }
 
+    /// See [`agent_core::Isolation::may_claim`].
+    pub fn may_claim(&self) -> bool {
+        self.core.borrow().may_claim(self.began.elapsed())
+    }
+
     /// True while the host is closed, or closes.
     pub fn is_cut_off(&self) -> bool {
         self.core.borrow().is_cut_off()

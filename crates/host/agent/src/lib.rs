@@ -6,6 +6,7 @@
 
 mod addresses;
 mod answers;
+mod claims;
 pub mod client_lib;
 mod cloud;
 mod cloud_sync;

@@ -3,10 +3,12 @@
 use crate::metadata::MetadataService;
 use crate::peers::Peers;
 use host_state::{BalancerReport, DesiredHostState};
+use hostnet::claims::{self, Claim};
 use hostnet::{Applied, Balancers, Kernel, Metadata, MetadataClient, Reporter, Served, Services, Watch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 /// The fault of a port whose network has no sockets.
@@ -37,6 +39,7 @@ pub struct HostNetworks {
     reporter: Reporter,
     metadata: Rc<MetadataService>,
     peers: Peers,
+    claims: watch::Sender<Vec<Claim>>,
 }
 
 impl HostNetworks {
@@ -62,7 +65,13 @@ impl HostNetworks {
             reporter,
             metadata,
             peers,
+            claims: watch::Sender::default(),
         }
+    }
+
+    /// Those of the last desired state.
+    pub fn claims(&self) -> watch::Receiver<Vec<Claim>> {
+        self.claims.subscribe()
     }
 
     /// Keeps the last known filters in force, without contact to the cloud. It can be repeated.
@@ -112,6 +121,7 @@ impl HostNetworks {
             let (done, kernel) = spawn_blocking(move || (kernel.apply(&new), kernel)).await?;
             self.balancers.update(&plan, balancers, |network| kernel.has_refused(network));
             self.kernel = Some(kernel);
+            self.claims.send_replace(claims::of_plan(&self.tag, &desired.network));
 
             // One broken network must not leave the guests of all others without answers.
             let served = self.services.update(&plan);

@@ -403,6 +403,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     };
     tasks.spawn_local(record.clone().run(accept_identity));
     let addresses = CephAddresses::new(cloud.clone(), record.clone(), flags.is_fake);
+    tasks.spawn_local(crate::claims::run(flags.tag.clone(), networks.claims(), isolation.clone()));
     tasks.spawn_local(cloud_sync::listen(
         poll,
         networks,

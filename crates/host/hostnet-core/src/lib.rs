@@ -9,6 +9,7 @@ pub mod announce;
 pub mod balancer;
 pub mod bandwidth;
 pub mod changes;
+pub mod claims;
 pub mod connections;
 pub mod delta;
 pub mod dhcp;

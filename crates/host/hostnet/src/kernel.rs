@@ -430,6 +430,7 @@ impl Kernel {
         crate::balancers::sweep(&self.tag, &[])?;
         self.apply(&Plan::default())?.complete()?;
         self.firewall.remove()?;
+        crate::claims::heed(&self.tag, &[])?;
         (self.last, self.filters) = (None, BTreeMap::new());
         Ok(())
     }

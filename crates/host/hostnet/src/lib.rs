@@ -7,6 +7,7 @@
 //! from, and what they mean (`hostnet-core`).
 
 pub mod balancers;
+pub mod claims;
 pub mod connections;
 mod devices;
 mod firewall;
@@ -15,6 +16,7 @@ mod kernel;
 mod links;
 mod netfilter;
 mod netns;
+mod packet;
 pub mod probe;
 mod program;
 pub mod resolver;

@@ -3,10 +3,11 @@
 //! The address has a short lifetime in the kernel, and its holder renews it. So it goes away by itself when
 //! the holder is killed or stands still.
 
+use crate::packet::broadcast_on;
 use crate::program::{Failure, run};
 use ipnet::Ipv4Net;
 use serde_json::Value;
-use socket2::{Domain, SockAddr, Socket, Type};
+use socket2::{Domain, Socket, Type};
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -88,29 +89,6 @@ fn announcement(ip: Ipv4Addr, mac: [u8; 6]) -> Vec<u8> {
     [&REQUEST_FOR_IPV4_ON_ETHERNET[..], &mac, &ip.octets(), &[0; 6], &ip.octets()].concat()
 }
 
-fn broadcast_on(index: i32) -> io::Result<SockAddr> {
-    let link = libc::sockaddr_ll {
-        sll_family: libc::AF_PACKET as u16,
-        sll_protocol: ETHERTYPE_ARP.to_be(),
-        sll_ifindex: index,
-        sll_hatype: 0,
-        sll_pkttype: 0,
-        sll_halen: 6,
-        sll_addr: [0xff; 8],
-    };
-
-    // SAFETY: the storage is large and aligned enough for every kind of address. Family and length are those
-    // of what is written.
-    let ((), address) = unsafe {
-        SockAddr::try_init(|storage, length| {
-            storage.cast::<libc::sockaddr_ll>().write(link);
-            *length = size_of::<libc::sockaddr_ll>() as libc::socklen_t;
-            Ok(())
-        })
-    }?;
-    Ok(address)
-}
-
 impl VirtualIp {
     /// The kernel removes the address when it is not renewed for so long.
     pub const LIFETIME: Duration = Duration::from_secs(2);
@@ -138,7 +116,8 @@ impl VirtualIp {
 
     /// Tells neighbours and switches that the address is here.
     pub fn announce(&self) -> Result<(), VirtualIpError> {
-        self.arp.send_to(&announcement(self.ip, self.interface.mac), &broadcast_on(self.interface.index)?)?;
+        let everybody = broadcast_on(self.interface.index, ETHERTYPE_ARP)?;
+        self.arp.send_to(&announcement(self.ip, self.interface.mac), &everybody)?;
         Ok(())
     }
 

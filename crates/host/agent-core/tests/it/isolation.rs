@@ -154,3 +154,29 @@ fn a_host_that_finds_its_fence_in_the_storage_closes_unless_it_hears_the_cloud()
     isolation.renewed(at(110), &after(&[RenewalOutcome::Fenced]));
     assert!(isolation.probed(at(110), &[true], &[true, true]).is_some());
 }
+
+#[test]
+fn the_last_host_stays_open_while_the_storage_shows_it_no_fence() {
+    let closes = |outcomes: &[RenewalOutcome]| {
+        let mut isolation = Isolation::new(vec![address(2)]);
+        assert!(isolation.admit(at(1), isolation.contact(), &among(&[1])));
+        isolation.renewed(at(20), &after(outcomes));
+        isolation.probed(at(21), &[false], &[false]).is_some()
+    };
+
+    assert!(!closes(&[RenewalOutcome::Answered]));
+    assert!(closes(&[]), "it has no record in the storage");
+    assert!(closes(&[RenewalOutcome::Answered, RenewalOutcome::Fenced]));
+    assert!(closes(&[RenewalOutcome::Answered, RenewalOutcome::NoAnswer, RenewalOutcome::NoAnswer]));
+}
+
+#[test]
+fn a_host_claims_its_addresses_only_behind_unbroken_heartbeats() {
+    let mut isolation = Isolation::default();
+    [100, 105].into_iter().for_each(|second| isolation.acknowledged(at(second)));
+    assert!(!isolation.may_claim(at(106)) && isolation.may_claim(at(108)));
+    assert!(!isolation.may_claim(at(113)), "the cloud is silent");
+
+    isolation.acknowledged(at(200));
+    assert!(!isolation.may_claim(at(201)), "it has thawed, and its routers may have moved");
+}
