@@ -71,6 +71,15 @@ def test_a_container_of_openstacks_client_is_a_bucket(cloud, member, store, name
     assert member.openstack_json("container list") == []
 
 
+def test_swift_ignores_the_timestamp_that_a_client_sends_back(member, store, name):
+    container = f"{default_url()}/swift/v1/AUTH_{member.project}/{name}"
+    token = {"x-auth-token": member.token}
+    requests.put(container, headers=token).raise_for_status()
+
+    requests.put(f"{container}/one", b"1", headers=token | {"x-timestamp": "1000000000.00000"}).raise_for_status()
+    assert float(requests.head(f"{container}/one", headers=token).headers["x-timestamp"]) > 1e9
+
+
 def test_a_form_is_checked_when_it_is_its_keys_first_request(new_user, photos):
     # No cache can vouch for the key.
     form = client(keys=new_user("member")[1]).generate_presigned_post(photos, "by-form")
@@ -108,6 +117,22 @@ def test_wrong_keys_and_those_of_a_disabled_user_are_refused(cloud, new_user):
     cloud.ok("PATCH", f"/identity/v3/users/{user}", {"user": {"enabled": False}})
     with Gateway() as gateway:
         refused("SignatureDoesNotMatch", client(gateway.url, keys).list_buckets)
+
+
+def test_a_members_session_ends_with_its_user(cloud, new_user):
+    user, keys = new_user("member")
+    session = session_keys(service_client("sts", keys=keys).get_session_token())
+    with Gateway() as gateway:
+        client(gateway.url, session).list_buckets()
+
+    cloud.ok("DELETE", f"/identity/v3/users/{user}")
+    with Gateway() as gateway:
+        refused("InvalidToken", client(gateway.url, session).list_buckets)
+
+
+def test_a_members_key_signs_for_topics(new_user):
+    sns = service_client("sns", keys=new_user("member")[1], region_name="default")
+    assert sns.list_topics()["Topics"] == []
 
 
 def test_a_denial_for_one_member_holds_for_its_sessions_and_spares_the_others(project, new_user, photos):

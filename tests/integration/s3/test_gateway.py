@@ -9,6 +9,7 @@ import urllib.request
 from pathlib import Path
 
 import pytest
+import requests
 from botocore.auth import S3SigV4Auth, S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
@@ -105,6 +106,24 @@ def test_a_signed_url_opens_a_private_object_and_is_not_logged(cluster, s3, buck
     # The bucket's creation is the fourth.
     wait_until("the log to have all requests", lambda: cluster.log("s3-access").count(f'"bucket":"{bucket}"') == 4)
     assert "Signature" not in cluster.log("s3-access").replace("SignatureDoesNotMatch", "")
+
+
+def test_a_page_can_read_that_its_signed_url_is_refused(s3, bucket):
+    rule = {"AllowedOrigins": ["https://app.example.com"], "AllowedMethods": ["GET"]}
+    s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": [rule]})
+    forged = s3.generate_presigned_url("get_object", {"Bucket": bucket, "Key": "one"}).replace("Signature=", "Signature=0")
+
+    for origin, allowed in ("https://app.example.com", "https://app.example.com"), ("https://other.example.com", None):
+        answer = requests.get(forged, headers={"origin": origin})
+        assert (answer.status_code, answer.headers.get("access-control-allow-origin")) == (403, allowed)
+
+
+def test_an_owner_who_creates_a_bucket_again_learns_whether_it_has_what_was_asked_for(s3, bucket):
+    s3.create_bucket(Bucket=bucket)
+    refused("BucketAlreadyExists", s3.create_bucket, Bucket=bucket, ObjectLockEnabledForBucket=True)
+
+    s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
+    refused("BucketAlreadyOwnedByYou", s3.create_bucket, Bucket=bucket)
 
 
 def test_a_signed_url_has_its_headers_in_the_query_as_from_the_sdk_for_javascript(s3, bucket):

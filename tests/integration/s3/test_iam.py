@@ -135,6 +135,42 @@ def test_a_pod_trades_its_token_for_keys_while_its_issuer_is_allowed(cluster, is
     refused("InvalidIdentityToken", issuer.assume, role=role, subject=POD)
 
 
+@pytest.mark.parametrize("prefix", ["jwt", "{host}"])
+def test_a_claim_names_a_sessions_folder(iam, bucket, issuer, role, name, prefix):
+    variable = "${" + prefix.format(host=issuer.host) + ":sub}"
+    homes = allow(Action="s3:PutObject", Resource=f"arn:aws:s3:::{bucket}/home/{variable}/*")
+    iam.put_role_policy(RoleName=name, PolicyName="homes", PolicyDocument=homes)
+
+    pod = client(keys=issuer.assume(role, POD))
+    pod.put_object(Bucket=bucket, Key=f"home/{POD}/one")
+    refused("AccessDenied", pod.put_object, Bucket=bucket, Key="home/another/one")
+
+
+def test_a_token_may_name_its_client_in_azp(issuer, role):
+    def assume(azp):
+        token = issuer.signer.token(iss=issuer.url, sub=POD, aud="account", azp=azp)
+        return service_client("sts").assume_role_with_web_identity(RoleArn=role, RoleSessionName="pod", WebIdentityToken=token)
+
+    assert assume("s3")["Audience"] == "s3"
+    refused("InvalidIdentityToken", assume, azp="another")
+
+
+def test_what_no_user_can_have_is_listed_as_empty(iam, name):
+    iam.create_user(UserName=name)
+    assert iam.list_ssh_public_keys(UserName=name)["SSHPublicKeys"] == []
+    assert iam.list_signing_certificates(UserName=name)["Certificates"] == []
+    assert iam.list_service_specific_credentials(UserName=name)["ServiceSpecificCredentials"] == []
+    assert iam.list_mfa_devices(UserName=name)["MFADevices"] == []
+    assert iam.list_virtual_mfa_devices(AssignmentStatus="Assigned")["VirtualMFADevices"] == []
+    refused("NoSuchEntity", iam.delete_login_profile, UserName=name)
+    refused("NoSuchEntity", iam.list_mfa_devices, UserName=f"{name}-absent")
+
+
+def test_minios_placeholder_for_a_role_gives_the_senders_rights(bucket):
+    answer = service_client("sts").assume_role(RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="any")
+    client(keys=session_keys(answer)).head_bucket(Bucket=bucket)
+
+
 def test_a_session_outlasts_its_issuer_and_its_signed_urls_work_at_another_gateway(s3, bucket, issuer, role):
     s3.put_object(Bucket=bucket, Key="app/one", Body=b"1")
     keys = issuer.assume(role, POD)

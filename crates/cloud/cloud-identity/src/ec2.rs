@@ -21,7 +21,7 @@ use sigv4::{SigningKey, VERSION_4};
 use subtle::ConstantTimeEq;
 
 /// The services that an object store answers for, as a scope of version 4 names them.
-pub(crate) const OBJECT_STORES: [&str; 3] = ["s3", "iam", "sts"];
+pub(crate) const OBJECT_STORES: [&str; 4] = ["s3", "iam", "sts", "sns"];
 
 /// The id of the trust, or the like, that limits a key. Keystone keeps it in the blob.
 fn delegation(credential: &UserCredential, key: &str) -> Option<String> {

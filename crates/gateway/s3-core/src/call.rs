@@ -6,6 +6,7 @@ use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
 use crate::iam::actor::{Actor, Verdict};
+use crate::keystone::Signed;
 use crate::payload::Payload;
 use crate::policy::{Budget, Policy, PolicyRequest};
 use crate::request::{Head, parse_query};
@@ -36,6 +37,8 @@ pub struct Identity {
     /// The IAM user or session that acts for `user`. A check that looks only at `user` must refuse it.
     pub actor: Option<Rc<Actor>>,
     pub signature: Option<Signature>,
+    /// Of a member that calls STS, or of its session.
+    pub membership: Option<Rc<Signed>>,
 }
 
 impl Identity {
@@ -319,7 +322,7 @@ impl Call {
         let tag =
             |tags: &[(String, String)], name: &str| Some(tags.iter().find(|tag| tag.0 == name)?.1.clone());
         Vec::from_iter(match key.split_once('/').unwrap_or((key, "")) {
-            _ if key.starts_with("aws:") => self.sender_value(key, is_own),
+            _ if !key.starts_with("s3:") => self.sender_value(key, is_own),
             ("s3:authtype" | "s3:signatureage" | "s3:signatureversion", _) => self.sender_value(key, is_own),
             ("s3:prefix", _) => subject.prefix.or(self.head.parameter("prefix")).map(str::to_owned),
             ("s3:delimiter", _) => self.head.parameter("delimiter").map(str::to_owned),

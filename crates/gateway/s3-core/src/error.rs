@@ -98,6 +98,7 @@ codes! {
     MethodNotAllowed => 405,
     NotAcceptable => 406,
     BucketAlreadyExists => 409,
+    BucketAlreadyOwnedByYou => 409,
     BucketNotEmpty => 409,
     EmailExists => 409,
     InvalidBucketState => 409,
@@ -205,7 +206,7 @@ impl From<Store> for Error {
             Store::PreconditionFailed => Code::PreconditionFailed,
             Store::Locked => Code::AccessDenied,
             Store::QuotaExceeded => Code::QuotaExceeded,
-            Store::NotFinalized(_) => Code::NotImplemented,
+            Store::NotFinalized(..) => Code::NotImplemented,
             Store::Full => Code::InsufficientCapacity,
             Store::NoSuchClass(_) => Code::InvalidStorageClass,
             Store::LeaseExpired | Store::DataGone | Store::InDoubt | Store::Unprepared => {

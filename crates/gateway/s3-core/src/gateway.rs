@@ -8,11 +8,11 @@ use crate::error::{Code, Error, Result};
 use crate::form::{self, Form};
 use crate::iam;
 use crate::iam::account::Account;
-use crate::iam::credentials::{Credential, TOKEN_HEADER, account_of_temporary};
+use crate::iam::credentials::{Credential, TOKEN_HEADER, account_of_temporary, invalid_token};
 use crate::iam::issuers::{Issuers, KeyCache};
 use crate::iam::query::Parameters;
 use crate::inputs;
-use crate::keystone::{Keystone, Member, Transport, unknown_key};
+use crate::keystone::{Keystone, Member, Signed, Transport, unknown_key};
 use crate::metrics::Metrics;
 use crate::operations::{Level, Needs, Operation};
 use crate::ops::copy::SOURCE as COPY_SOURCE;
@@ -30,7 +30,7 @@ use crate::website;
 use crate::xml::{Element, Xml};
 use bytes::Bytes;
 use s3_store::notify::{Cause, Origin};
-use s3_store::records::{BUCKETS_DEFAULT, User, tenant_of};
+use s3_store::records::{BUCKETS_DEFAULT, Bucket, User, tenant_of};
 use s3_store::registry::{Update, key};
 use s3_store::{Store, Traffic, UsageRecord};
 use serde_json::json;
@@ -235,8 +235,10 @@ impl Gateway {
         if length == Some(0) && call.head.header("expect").is_some() {
             response = response.with("connection", "close");
         }
-        if !call.bucket().cors.is_empty() {
-            response.answer.headers.extend(cors::headers(call.bucket(), &call.head));
+
+        let bucket = self.bucket_for_cors(&call, trace.api, response.answer.status).await;
+        if !bucket.cors.is_empty() {
+            response.answer.headers.extend(cors::headers(&bucket, &call.head));
             response = response
                 .with("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
         }
@@ -464,15 +466,38 @@ impl Gateway {
     /// Its query is signed for another method, so the key proves nothing: it only names the bucket's tenant.
     async fn admit_preflight(&self, call: &mut Call, trace: &mut Trace) -> Result<()> {
         trace.permit = Some(self.admit(Client::at(call.head.client))?);
+        call.bucket_name = self.name_by_key(call).await?;
+        Ok(())
+    }
+
+    /// The bucket's name with the tenant of the key in a signed URL, whether or not the signature is right.
+    async fn name_by_key(&self, call: &Call) -> Result<String> {
         let credential = call.head.parameter("X-Amz-Credential").or(call.head.parameter("AWSAccessKeyId"));
         if let Some(access) = credential.and_then(|credential| credential.split('/').next())
             && !call.bucket_name.contains(':')
             && let Some(user) = self.owner_of_key(access).await?
         {
-            call.bucket_name = format!("{}:{}", tenant_of(&user), call.bucket_name);
+            return Ok(format!("{}:{}", tenant_of(&user), call.bucket_name));
         }
 
-        Ok(())
+        Ok(call.bucket_name.clone())
+    }
+
+    /// The bucket whose rules say which pages may read a response. Without them a browser hides the status, so
+    /// they count also if the request was refused before its bucket was opened, as for a preflight.
+    async fn bucket_for_cors(&self, call: &Call, api: Api, status: u16) -> Rc<Bucket> {
+        let is_unopened = call.bucket().name.is_empty() && !call.bucket_name.is_empty();
+        let is_of_page = api == Api::S3 && call.head.header("origin").is_some();
+        if is_unopened
+            && is_of_page
+            && matches!(status, 400 | 403 | 501)
+            && let Ok(name) = self.name_by_key(call).await
+            && let Ok(bucket) = self.store.bucket(&call.full_name(&name)).await
+        {
+            return bucket;
+        }
+
+        call.bucket().clone()
     }
 
     async fn owner_of_key(&self, access: &str) -> Result<Option<String>> {
@@ -574,7 +599,10 @@ impl Gateway {
         let by_address = Client::at(call.head.client);
 
         match self.verify_own(&call.head, claim).await {
-            Ok(Some((who, signing_key))) => {
+            Ok(Some((mut who, signing_key))) => {
+                if let Some(signed) = who.membership.clone() {
+                    who.is_read_only |= !Box::pin(self.member_behind(&signed, by_address)).await?.may_write;
+                }
                 self.sign_in(call, trace, who, Some(claim))?;
                 return Ok(signing_key);
             }
@@ -592,11 +620,26 @@ impl Gateway {
                 // The sender is still unknown, and its request is about to cost a call to the cloud.
                 let _permit = self.admit(by_address)?;
                 let link = Keystone::link(&self.store, &self.master).await?.ok_or_else(unknown_key)?;
-                Box::pin(self.keystone.signer(&link, claim, self.store.now())).await?
+                Box::pin(self.keystone.signer(&link, &Signed::of(claim), self.store.now())).await?
             }
         };
-        self.sign_in(call, trace, Box::pin(self.member_identity(&member)).await?, Some(claim))?;
+
+        let mut who = Box::pin(self.member_identity(&member)).await?;
+        who.membership = (trace.api == Api::Query).then(|| Rc::new(Signed::of(claim)));
+        self.sign_in(call, trace, who, Some(claim))?;
         Ok(member.signing_key.clone())
+    }
+
+    /// The member who has asked for a session, as the cloud knows it now.
+    async fn member_behind(&self, signed: &Signed, by_address: Client) -> Result<Member> {
+        if let Some(member) = self.keystone.known_member(signed, self.store.now()) {
+            return Ok(member);
+        }
+
+        let _permit = self.admit(by_address)?;
+        let link = Keystone::link(&self.store, &self.master).await?.ok_or_else(invalid_token)?;
+        let member = self.keystone.signer(&link, signed, self.store.now()).await;
+        member.map_err(|e| if e.code == Code::ServiceUnavailable { e } else { invalid_token() })
     }
 
     /// Verifies the signature of the head. That of the body is checked while the handler reads it.

@@ -42,6 +42,28 @@ pub struct SignedText<'a> {
     pub scope: Option<&'a str>,
 }
 
+/// What a member has signed. The cloud looks at no time in it, so asking again tells whether the key and its
+/// user's role are still there.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Signed {
+    access: String,
+    signature: String,
+    texts: Vec<String>,
+    scope: Option<String>,
+}
+
+impl Signed {
+    pub fn of(claim: &Claim) -> Signed {
+        let Claim { access, signature, texts, scope, .. } = claim;
+        Signed {
+            access: access.clone(),
+            signature: signature.clone(),
+            texts: texts.clone(),
+            scope: scope.clone(),
+        }
+    }
+}
+
 /// Whether an application credential's access rules allow a method at a path of `object-store`.
 pub type AccessRules = Rc<dyn Fn(&str, &str) -> bool>;
 
@@ -175,20 +197,25 @@ impl Keystone {
         known.insert(name, (now + KEPT_MS, Member { is_fresh: false, ..member.clone() }));
     }
 
-    fn scoped(claim: &Claim) -> String {
-        format!("{}/{}", claim.access, claim.scope.as_deref().unwrap_or_default())
+    fn scoped(access: &str, scope: Option<&str>) -> String {
+        format!("{access}/{}", scope.unwrap_or_default())
     }
 
     pub fn known_signer(&self, claim: &Claim, now: u64) -> Option<Member> {
-        self.recall(&Keystone::scoped(claim), now)
+        self.recall(&Keystone::scoped(&claim.access, claim.scope.as_deref()), now)
             .filter(|member| member.signing_key.as_ref().is_some_and(|key| claim.is_signed_by(key)))
+    }
+
+    /// The same for a signature that was right when it was sealed into a session.
+    pub fn known_member(&self, signed: &Signed, now: u64) -> Option<Member> {
+        self.recall(&Keystone::scoped(&signed.access, signed.scope.as_deref()), now)
     }
 
     pub fn known_holder(&self, token: &str, now: u64) -> Option<Member> {
         self.recall(&sha256(token.as_bytes()), now)
     }
 
-    pub async fn signer(&self, link: &CloudLink, claim: &Claim, now: u64) -> Result<Member> {
+    pub async fn signer(&self, link: &CloudLink, claim: &Signed, now: u64) -> Result<Member> {
         for text in &claim.texts {
             let signed = SignedText {
                 access: &claim.access,
@@ -199,8 +226,8 @@ impl Keystone {
 
             match self.transport.check_signature(link, signed).await {
                 Ok(user) => {
-                    return Member::of(user)
-                        .inspect(|member| self.keep(Keystone::scoped(claim), member, now));
+                    let name = Keystone::scoped(&claim.access, claim.scope.as_deref());
+                    return Member::of(user).inspect(|member| self.keep(name, member, now));
                 }
                 Err(CloudError::Refused(401)) => {}
                 Err(CloudError::Refused(400 | 404)) => return Err(unknown_key()),

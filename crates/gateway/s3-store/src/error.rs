@@ -46,8 +46,8 @@ pub enum Error {
     InDoubt,
     #[error("The pool is not prepared for S3: run `loligo s3 init`.")]
     Unprepared,
-    #[error("{0} needs format level 4: the operator must finalize the upgrade first.")]
-    NotFinalized(&'static str),
+    #[error("{0} needs format level {1}: the operator must finalize the upgrade first.")]
+    NotFinalized(&'static str, u16),
     #[error("{0} is damaged or missing: run `loligo s3 check`.")]
     Damaged(&'static str),
     #[error("The cluster answers {0}.")]

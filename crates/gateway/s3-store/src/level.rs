@@ -31,6 +31,13 @@ impl Store {
 
     /// Refuses `feature`, such as "A topic", until the upgrade is finalized.
     pub async fn require_level_4(&self, feature: &'static str) -> Result<()> {
-        if self.has_level_4().await? { Ok(()) } else { Err(Error::NotFinalized(feature)) }
+        if self.has_level_4().await? { Ok(()) } else { Err(Error::NotFinalized(feature, 4)) }
+    }
+
+    /// The same for what a gateway of release 0.5 refuses to read, and so needs no new format. Each call asks
+    /// the monitors.
+    pub async fn require_level_5(&self, feature: &'static str) -> Result<()> {
+        let is_finalized = self.io.storage_level().await? >= StorageLevel::V5.number();
+        if is_finalized { Ok(()) } else { Err(Error::NotFinalized(feature, 5)) }
     }
 }

@@ -1,6 +1,8 @@
 //! [`Actor`]: an IAM user or a session, and what its own policies say.
 
 use crate::policy::{Policy, PolicyRequest};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// Who acts for an account, with less than its own keys could do.
@@ -23,6 +25,23 @@ pub struct Session {
     pub issued: u64,
     /// If there are any, one of them must allow a request too.
     pub policies: Vec<Rc<Policy>>,
+    pub web_identity: Option<WebIdentity>,
+}
+
+/// What a session keeps of the token that it was traded for.
+#[derive(Serialize, Deserialize)]
+pub struct WebIdentity {
+    /// The provider's name, in lower case.
+    pub issuer: String,
+    pub claims: BTreeMap<String, String>,
+}
+
+impl WebIdentity {
+    /// The value of `ISSUER:CLAIM` or `jwt:CLAIM`.
+    pub fn value(&self, key: &str) -> Option<String> {
+        let (issuer, claim) = key.rsplit_once(':')?;
+        self.claims.get(claim).filter(|_| issuer == "jwt" || issuer == self.issuer).cloned()
+    }
 }
 
 /// What the sender's own policies say about a request.

@@ -4,12 +4,12 @@
 //! role or key that it came from, so a deletion or a new policy holds at once.
 
 use super::account::{Account, Kind, expiry};
-use super::actor::{Actor, Session};
+use super::actor::{Actor, Session, WebIdentity};
 use crate::call::Identity;
 use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
-use crate::keystone::unknown_key;
+use crate::keystone::{Signed, unknown_key};
 use crate::policy::{Policy, PolicyKind};
 use s3_store::iam::{AccessKey, Entity};
 use s3_store::records::User;
@@ -50,10 +50,13 @@ pub enum Source {
     },
     /// The access key of an IAM user, or of the account itself.
     Key(String),
-    /// A member of the project. Only the cloud knows whether it still is one, so these sessions are short.
+    /// A member of the project. Only the cloud knows whether it still is one.
     Member {
         id: String,
         is_read_only: bool,
+        /// Release 0.5 has left it out.
+        #[serde(default)]
+        signed: Option<Signed>,
     },
 }
 
@@ -65,6 +68,8 @@ pub struct Token {
     pub expires: u64,
     pub policy: Option<String>,
     pub policy_arns: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web_identity: Option<WebIdentity>,
 }
 
 /// No stored secret has such a purpose, since an access key has no blank.
@@ -85,7 +90,7 @@ pub fn session_arn(account: &str, role: &Entity, session: &str) -> String {
     format!("arn:aws:sts::{account}:assumed-role/{}/{session}", role.name)
 }
 
-fn invalid_token() -> Error {
+pub fn invalid_token() -> Error {
     Error::new(Code::InvalidToken, "The session's token is wrong, or its role, key or policy is gone.")
 }
 
@@ -167,7 +172,8 @@ impl Credential {
                 let (user, _) = find_key(&account, &parent).ok_or_else(invalid_token)?;
                 user_actor(&account, user)?
             }
-            Source::Member { id, is_read_only } => {
+            Source::Member { id, is_read_only, signed } => {
+                who.membership = signed.map(Rc::new);
                 who.member = Some(id);
                 who.is_read_only = is_read_only;
                 account_actor(&who, &owner)
@@ -183,7 +189,7 @@ impl Credential {
         }
 
         actor.expires = Some(token.expires.min(actor.expires.unwrap_or(u64::MAX)));
-        actor.session = Some(Session { issued: token.issued, policies });
+        actor.session = Some(Session { issued: token.issued, policies, web_identity: token.web_identity });
         who.actor = Some(Rc::new(actor));
         Ok(Credential { secret: token.secret, who })
     }

@@ -40,7 +40,7 @@ impl Call {
                 let signed = clock::parse_iso(&signature?.time).unwrap_or(0);
                 Some(self.began.saturating_sub(signed).to_string())
             }
-            _ => None,
+            (_, actor) => actor?.session.as_ref()?.web_identity.as_ref()?.value(key),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::account::{Account, Kind, account_in, expiry, managed_document};
 use super::actions::check_identity_policy;
-use super::actor::Verdict;
+use super::actor::{Verdict, WebIdentity};
 use super::credentials::{Source, Token, new_secret, session_arn};
 use super::issuers::Issuers;
 use super::jwt::{Jwt, bad_token};
@@ -10,7 +10,7 @@ use super::query::{Parameters, invalid};
 use crate::call::Call;
 use crate::clock;
 use crate::error::{Code, Error, Result};
-use crate::policy::{Policy, PolicyKind, PolicyRequest};
+use crate::policy::{CLAIMS, Policy, PolicyKind, PolicyRequest};
 use s3_store::iam::{Directory, Entity};
 use serde_json::{Value, json};
 use std::rc::Rc;
@@ -22,6 +22,8 @@ const SECONDS_MIN: u64 = 900;
 const HOUR: u64 = 3600;
 /// Without blanks, and with the ARNs of managed policies. The token must fit the 8 KiB of a proxy's header.
 const POLICY_BYTES_MAX: usize = 4096;
+/// A session keeps no longer claim, for the same reason. OpenID Connect allows a subject so many.
+const CLAIM_BYTES_MAX: usize = 255;
 
 pub async fn run(
     call: &mut Call,
@@ -31,7 +33,9 @@ pub async fn run(
 ) -> Result<Value> {
     let result = match action {
         WEB_IDENTITY => assume_with_web_identity(call, parameters, issuers).await?,
-        "AssumeRole" if parameters.get("RoleArn").is_some() => assume_role(call, parameters).await?,
+        "AssumeRole" if parameters.get("RoleArn").is_some_and(|arn| !is_placeholder(arn)) => {
+            assume_role(call, parameters).await?
+        }
         // As with MinIO, no role means the sender's own rights. Such a session goes by its sender's name.
         "AssumeRole" => {
             parameters.get("RoleSessionName");
@@ -46,6 +50,11 @@ pub async fn run(
     Ok(result)
 }
 
+/// The aws CLI insists on a role, so MinIO's users give it `arn:xxx:xxx:xxx:xxxx`.
+fn is_placeholder(arn: &str) -> bool {
+    arn.starts_with("arn:xxx:")
+}
+
 fn caller_identity(call: &Call) -> Value {
     let account = call.who.account().unwrap_or_default();
     match call.who.actor.as_ref().filter(|actor| actor.policies.is_some()) {
@@ -58,7 +67,14 @@ fn caller_identity(call: &Call) -> Value {
 }
 
 /// The credentials of a session. It ends at `until`, or with the key that has asked for it.
-fn issue(call: &Call, parameters: &Parameters, of: &Directory, source: Source, until: u64) -> Result<Value> {
+fn issue(
+    call: &Call,
+    parameters: &Parameters,
+    of: &Directory,
+    source: Source,
+    web_identity: Option<WebIdentity>,
+    until: u64,
+) -> Result<Value> {
     let mut policy = None;
     if let Some(document) = parameters.get("Policy") {
         check_identity_policy(document)?;
@@ -78,8 +94,15 @@ fn issue(call: &Call, parameters: &Parameters, of: &Directory, source: Source, u
     let io = &*call.store.io;
     let senders_end = call.who.actor.as_ref().and_then(|actor| actor.expires);
     let expires = until.min(senders_end.unwrap_or(u64::MAX)) / 1000 * 1000;
-    let token =
-        Token { secret: new_secret(io), source, issued: call.store.now(), expires, policy, policy_arns };
+    let token = Token {
+        secret: new_secret(io),
+        source,
+        issued: call.store.now(),
+        expires,
+        policy,
+        policy_arns,
+        web_identity,
+    };
     let (access, sealed) = token.seal(io, &call.master, &of.account);
 
     Ok(json!({"Credentials": {
@@ -109,14 +132,14 @@ async fn own_session(
     let source = match who.member.clone() {
         Some(id) => {
             seconds = seconds.min(HOUR);
-            Source::Member { id, is_read_only: who.is_read_only }
+            Source::Member { id, is_read_only: who.is_read_only, signed: who.membership.as_deref().cloned() }
         }
         None => Source::Key(who.signature.as_ref().map(|signed| signed.access.clone()).unwrap_or_default()),
     };
 
     let account = Account::load(&call.store, who.account().unwrap_or_default()).await?;
     let account = account.ok_or(s3_store::Error::NoSuchUser)?;
-    issue(call, parameters, &account.directory, source, call.store.now() + seconds * 1000)
+    issue(call, parameters, &account.directory, source, None, call.store.now() + seconds * 1000)
 }
 
 /// The role that a call asks for.
@@ -148,7 +171,12 @@ impl<'a> Assumption<'a> {
         Ok(Assumption { arn, session, account, role, trust })
     }
 
-    fn grant(&self, call: &Call, parameters: &Parameters) -> Result<Value> {
+    fn grant(
+        &self,
+        call: &Call,
+        parameters: &Parameters,
+        web_identity: Option<WebIdentity>,
+    ) -> Result<Value> {
         let Assumption { role, session, .. } = self;
         let seconds = parameters.number("DurationSeconds", SECONDS_MIN..=role.role.max_session_seconds)?;
         let until = (call.store.now() + seconds.unwrap_or(HOUR) * 1000).min(expiry(role).unwrap_or(u64::MAX));
@@ -156,7 +184,7 @@ impl<'a> Assumption<'a> {
         let directory = &self.account.directory;
         let source =
             Source::Role { id: role.id.clone(), name: role.name.clone(), session: session.to_string() };
-        let mut result = issue(call, parameters, directory, source, until)?;
+        let mut result = issue(call, parameters, directory, source, web_identity, until)?;
         result["AssumedRoleUser"] = json!({
             "Arn": session_arn(&directory.account, role, session),
             "AssumedRoleId": format!("{}:{session}", role.id),
@@ -187,7 +215,7 @@ async fn assume_role(call: &Call, parameters: &Parameters) -> Result<Value> {
     if !sender_may || wanted.trust.allows(&request) != Some(true) {
         return Err(not_trusted(wanted.arn));
     }
-    wanted.grant(call, parameters)
+    wanted.grant(call, parameters, None)
 }
 
 async fn assume_with_web_identity(
@@ -208,6 +236,11 @@ async fn assume_with_web_identity(
     // A token that was made for another service must not work here. Without client ids, the policy decides.
     let clients = &provider.provider.client_ids;
     let mut audiences = token.values("aud");
+
+    // Keycloak's access tokens name their client only in `azp`. RADOS Gateway takes both of these.
+    if !clients.is_empty() {
+        audiences.extend(["azp", "client_id"].into_iter().flat_map(|claim| token.values(claim)));
+    }
     if !clients.is_empty() || !wanted.trust.demands_audience() {
         audiences.retain(|audience| clients.contains(audience));
     }
@@ -234,7 +267,14 @@ async fn assume_with_web_identity(
         return Err(not_trusted(wanted.arn));
     }
 
-    let mut result = wanted.grant(call, parameters)?;
+    let kept = |claim: &str| {
+        let value = if claim == "aud" { audience.as_str() } else { token.text(claim).ok()? };
+        (1..=CLAIM_BYTES_MAX).contains(&value.len()).then(|| (claim.to_owned(), value.to_owned()))
+    };
+    let claims = CLAIMS.into_iter().filter_map(kept).collect();
+    let web_identity = WebIdentity { issuer: provider.name.to_ascii_lowercase(), claims };
+
+    let mut result = wanted.grant(call, parameters, Some(web_identity))?;
     result["SubjectFromWebIdentityToken"] = subject.into();
     result["Provider"] = provider_arn.as_str().into();
     result["Audience"] = audience.as_str().into();

@@ -30,12 +30,12 @@ pub const WATCHED_HEADERS: Names = &[
     "x-amz-website-*", "x-amz-write-*",
 ];
 
-/// Those that ask something of Swift.
+/// Those that ask something of Swift. It ignores a client's `x-timestamp`, which rclone sends back from a HEAD.
 #[rustfmt::skip]
 pub const SWIFT_HEADERS: Names = &[
     "x-account-*", "x-container-*", "x-object-*", "x-remove-*", "x-versions-*", "x-history-*", "x-copy-*",
     "x-delete-*", "x-if-*", "x-symlink-*", "x-storage-policy", "x-static-large-object", "x-detect-content-type",
-    "x-fresh-metadata", "x-timestamp", "x-web-mode", "destination*",
+    "x-fresh-metadata", "x-web-mode", "destination*",
 ];
 
 /// Metadata by which Swift switches on a feature that is absent here. It can still be removed.

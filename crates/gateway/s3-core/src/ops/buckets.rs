@@ -37,6 +37,21 @@ pub fn check_name(name: &str) -> Result<()> {
     Err(Error::new(Code::InvalidBucketName, format!("A bucket's name {rule}.")))
 }
 
+/// Applications create their bucket at each start, and go on at `BucketAlreadyOwnedByYou`. So a request gets
+/// that only if the bucket has the ACL and the lock that it asks for.
+fn check_repetition(old: &Bucket, wanted: &Bucket) -> Result<()> {
+    let has_grants = wanted.grants == old.grants;
+    let has_lock = wanted.lock.is_some() == old.lock.is_some();
+    if has_grants && has_lock {
+        return Ok(());
+    }
+
+    if (has_grants || wanted.grants == Bucket::default().grants) && (has_lock || wanted.lock.is_none()) {
+        return Err(Error::new(Code::BucketAlreadyOwnedByYou, "You own this bucket already."));
+    }
+    Err(s3_store::Error::BucketExists.into())
+}
+
 /// False if the user has that bucket already, with the same ACL.
 pub async fn make(call: &Call, template: Bucket) -> Result<bool> {
     let owner = call.requester().id;
@@ -52,12 +67,10 @@ pub async fn make(call: &Call, template: Bucket) -> Result<bool> {
     match call.store.create_bucket(template.clone()).await {
         Err(s3_store::Error::BucketExists) => {
             call.store.registry.refresh().await?;
-            let is_same = |old: &Bucket| {
-                (&old.owner, &old.grants, old.lock.is_some())
-                    == (&template.owner, &template.grants, template.lock.is_some())
-            };
-            let is_repeated = call.store.bucket(&template.name).await.is_ok_and(|old| is_same(&old));
-            if is_repeated { Ok(false) } else { Err(s3_store::Error::BucketExists.into()) }
+            match call.store.bucket(&template.name).await {
+                Ok(old) if old.owner == template.owner => check_repetition(&old, &template).map(|()| false),
+                _ => Err(s3_store::Error::BucketExists.into()),
+            }
         }
         other => Ok(other.map(|_| true)?),
     }

@@ -45,6 +45,7 @@ impl Policy {
         let policy = Policy::parse(text)?;
         policy.check_statements(bucket)?;
         check_unique_keys(text)?;
+        Policy::check_level(text, store).await?;
 
         let mut conditions = policy.0.iter().flat_map(|statement| &statement.conditions);
         if conditions.any(|condition| LEVEL_4_KEYS.split(' ').any(|key| key == condition.key)) {

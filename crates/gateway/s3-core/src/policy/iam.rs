@@ -124,6 +124,7 @@ impl Policy {
         for statement in &Policy::parse_as(PolicyKind::Trust, text)?.0 {
             statement.check_trust(directory, store).await?;
         }
+        Policy::check_level(text, store).await?;
         check_unique_keys(text)
     }
 

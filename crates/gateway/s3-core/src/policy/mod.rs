@@ -3,6 +3,7 @@
 
 mod check;
 mod iam;
+mod variables;
 
 use crate::clock;
 use crate::error::{Code, Error, Result};
@@ -12,6 +13,8 @@ use ipnet::IpNet;
 use s3_store::records::{User, tenant_of};
 use serde_json::Value;
 use std::cell::Cell;
+
+pub use variables::CLAIMS;
 
 pub const POLICY_BYTES_MAX: usize = 20 << 10;
 /// Matching takes at most this many steps for each byte of a key.
@@ -24,7 +27,6 @@ const LEVEL_4_KEYS: &str = "aws:principalarn aws:principalaccount aws:tokenissue
     s3:signatureversion s3:object-lock-remaining-retention-days";
 const TRUST_KEYS: [&str; 2] = ["sts:externalid", "sts:rolesessionname"];
 const KEY_PREFIXES: [&str; 3] = ["s3:x-amz-", "s3:existingobjecttag/", "s3:requestobjecttag/"];
-const VARIABLES: [&str; 2] = ["${aws:username}", "${aws:userid}"];
 
 /// Actions whose resource is an object.
 pub const OBJECT_ACTIONS: &str = "\
@@ -135,12 +137,7 @@ impl PolicyRequest<'_> {
 
     /// `None` if it has a variable for which the request has no value.
     fn fill(&self, text: &str) -> Option<String> {
-        let mut filled = text.to_owned();
-        for variable in VARIABLES.into_iter().filter(|variable| text.contains(variable)) {
-            let value = (self.values)(variable.trim_matches(['$', '{', '}'])).pop()?;
-            filled = filled.replace(variable, &value);
-        }
-        Some(filled)
+        variables::fill(text, |name| (self.values)(name).pop())
     }
 }
 
@@ -190,12 +187,7 @@ fn bad(message: impl Into<String>) -> Error {
 
 fn strings(value: &Value) -> Result<Vec<String>> {
     let one = |value: &Value| match value {
-        Value::String(text)
-            if VARIABLES.iter().fold(text.clone(), |text, known| text.replace(known, "")).contains("${") =>
-        {
-            Err(bad(format!("A variable in {text:?} is not known.")))
-        }
-        Value::String(text) => Ok(text.clone()),
+        Value::String(text) => variables::check(text).map(|()| text.clone()),
         Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
         _ => Err(bad(format!("{value} is no text."))),
     };

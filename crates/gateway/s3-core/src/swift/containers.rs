@@ -98,7 +98,11 @@ async fn create(call: &Call) -> Result<bool> {
     let is_project = call.who.user.as_ref().is_some_and(|user| user.is_project);
     match buckets::make(call, template.clone()).await {
         Err(error)
-            if is_project && matches!(error.code, Code::InvalidBucketName | Code::BucketAlreadyExists) => {}
+            if is_project
+                && matches!(
+                    error.code,
+                    Code::InvalidBucketName | Code::BucketAlreadyExists | Code::BucketAlreadyOwnedByYou
+                ) => {}
         result => return result,
     }
     // Another request of this project may just have taken the name.

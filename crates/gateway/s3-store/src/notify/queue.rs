@@ -1,6 +1,6 @@
 //! A topic's queue: one object of the class `s3`, which never splits.
 //!
-//! Its messages are sorted by the time at which they are due. One more row has the [`QueueState`].
+//! Its messages are sorted by the time at which they are due, those that have failed behind all others. One more row has the [`QueueState`].
 
 use super::event::{Message, Target};
 use super::settings::Topic;
@@ -18,6 +18,8 @@ use rados_core::{Object, Op};
 use types::Errno;
 
 const WITH_ROOM_MAX: usize = 10_000;
+/// In the key of a message that has failed. No number of refused events can then delay a new one.
+const RETRY_RANK: u64 = 1 << 63;
 
 cls::s3_records! {
     /// Who delivers a queue, and how that has gone.
@@ -64,7 +66,8 @@ pub(super) struct QueueHead {
 pub(super) fn put_message(message: &Message, due: u64) -> Change {
     let value = encode(message);
     let row = Row { time: due, objects: 1, bytes: value.len() as u64, value, ..Row::default() };
-    Change::Put(key(MESSAGES, b"", &[due, message.event.id, message.number.into()]), row)
+    let rank = if message.failed_attempts == 0 { due } else { due | RETRY_RANK };
+    Change::Put(key(MESSAGES, b"", &[rank, message.event.id, message.number.into()]), row)
 }
 
 /// The condition that a queue has no message.

@@ -225,6 +225,17 @@ fn events_that_are_always_refused_block_no_others() {
 }
 
 #[test]
+fn a_new_event_waits_for_one_rest_and_not_for_the_retries_that_are_due() {
+    let (rig, webhook, _) = subscribed(&format!("{WORKING}&retry_sleep_duration=1"));
+    put_many(&rig, "poison", QUEUE_MESSAGES - 1);
+    rig.wait(120);
+    rig.ok(request("PUT /bucket/key"), "");
+
+    rig.wait(15);
+    assert_eq!(webhook.events(&rig), ["ObjectCreated:Put key"]);
+}
+
+#[test]
 fn only_a_topics_own_limits_drop_an_event() {
     for (limit, dropped) in [("", 0), ("time_to_live=100", 1), ("max_retries=2&retry_sleep_duration=50", 1)] {
         let (rig, ..) = subscribed(&format!("{DEAD}&{limit}"));

@@ -137,11 +137,6 @@ pub fn update_trust(edit: &mut Edit<'_>) -> Result<Value> {
     Ok(Value::Null)
 }
 
-/// No role has one. OpenTofu asks before it deletes a role.
-pub fn list_instance_profiles(edit: &mut Edit<'_>) -> Result<Value> {
-    edit.parameters.page("InstanceProfiles", [])
-}
-
 pub fn summary(edit: &mut Edit<'_>) -> Result<Value> {
     let mut entries = vec![json!({"key": "AccessKeysPerUserQuota", "value": KEYS_MAX})];
     let kinds =

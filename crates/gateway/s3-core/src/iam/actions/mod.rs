@@ -3,6 +3,7 @@
 //! A handler changes a copy of the sender's own directory, and does no I/O. So no call can reach another
 //! account, and a refused one changes nothing.
 
+mod absent;
 mod edit;
 mod entities;
 mod policies;
@@ -59,6 +60,13 @@ actions! {
     DetachUserPolicy: One User, policies::detach;
     ListAttachedUserPolicies: One User, policies::list_attached;
     ListGroupsForUser: One User, users::list_groups;
+    ListSSHPublicKeys: OneOrSender User, absent::list;
+    ListSigningCertificates: OneOrSender User, absent::list;
+    ListServiceSpecificCredentials: OneOrSender User, absent::list;
+    ListMFADevices: OneOrSender User, absent::list;
+    ListVirtualMFADevices: All User, absent::list;
+    GetLoginProfile: OneOrSender User, absent::login_profile;
+    DeleteLoginProfile: OneOrSender User, absent::login_profile;
 
     CreateGroup: New Group, entities::create;
     GetGroup: One Group, users::get_group;
@@ -92,7 +100,8 @@ actions! {
     AttachRolePolicy: One Role, policies::attach;
     DetachRolePolicy: One Role, policies::detach;
     ListAttachedRolePolicies: One Role, policies::list_attached;
-    ListInstanceProfilesForRole: One Role, entities::list_instance_profiles;
+    ListInstanceProfilesForRole: One Role, absent::list;
+    ListInstanceProfiles: All Role, absent::list;
 
     CreatePolicy: New Policy, policies::create;
     GetPolicy: One Policy, entities::get;
@@ -133,7 +142,9 @@ async fn check_document(edit: &Edit<'_>) -> Result<()> {
         "CreateRole" => check_trust("AssumeRolePolicyDocument").await,
         "UpdateAssumeRolePolicy" => check_trust("PolicyDocument").await,
         "PutUserPolicy" | "PutGroupPolicy" | "PutRolePolicy" | "CreatePolicy" | "CreatePolicyVersion" => {
-            check_identity_policy(edit.parameters.need("PolicyDocument")?)
+            let document = edit.parameters.need("PolicyDocument")?;
+            check_identity_policy(document)?;
+            Policy::check_level(document, &edit.call.store).await
         }
         _ => Ok(()),
     }
