@@ -2,7 +2,8 @@
 
 use crate::input::fault;
 use crate::lists::{self, Listing, Shown};
-use crate::standard;
+use crate::visibility::Visibility;
+use crate::{routers, standard};
 use cloud_api::network::{Resource, about as api};
 use cloud_api::{Link, Relation, Success};
 use cloud_state::network::Host;
@@ -236,6 +237,13 @@ fn shown_agent(h: &Host) -> api::Agent {
 fn visible_agents<'s>(ctx: &Ctx<'_>, state: &'s State) -> impl Iterator<Item = api::Agent> + use<'s> {
     let hosts = crate::policy::allows(ctx, "get_agent").then(|| state.network.hosts.iter());
     hosts.into_iter().flatten().map(shown_agent)
+}
+
+/// `GET /v2.0/routers/{id}/l3-agents`: the host that runs a router, if any does.
+pub fn agents_of_router(ctx: &Ctx<'_>, state: &State) -> Listing<api::Agent> {
+    let router = routers::find(&state.network, &Visibility::of(ctx), ctx.param("id"))?;
+    let host = state.network.hosts.get(&router.host);
+    lists::of_items(ctx, &[], host.map(shown_agent).into_iter().map(Resource::json))
 }
 
 /// `GET /v2.0/agents`: the hosts that carry networks.

@@ -222,7 +222,7 @@ pub fn dhcp_agents(ctx: &Ctx<'_>, state: &State) -> Listing<Agent> {
 fn ip_use(all: &Tables, n: &Network, version: Option<&str>) -> Json {
     let one = |s: &Subnet| {
         let ports = all.ports.by(PortsBy::Subnet(&s.id)).flat_map(|p| &p.ips);
-        let used = ports.filter(|f| f.subnet == s.id && s.ranges.iter().any(|r| r.has(f.address)));
+        let used = ports.filter(|f| f.subnet == s.id);
         api::SubnetAvailability {
             subnet_id: s.id.clone(),
             ip_version: if s.is_v6() { 6 } else { 4 },

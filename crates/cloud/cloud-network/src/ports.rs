@@ -25,6 +25,12 @@ pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'
     found.ok_or_else(|| fault(404, "PortNotFound", format!("Port {id} could not be found.")))
 }
 
+/// A port that the caller may change. The owner of a network sees other projects' ports, too.
+pub fn find_own<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Port, Fault> {
+    let port = find(all, visibility, id)?;
+    if visibility.owns(&port.project) { Ok(port) } else { Err(input::forbidden("update_port")) }
+}
+
 /// Connected, as far as its host has said.
 pub fn is_active(all: &Tables, p: &Port) -> bool {
     let is_placed = || all.routers.get(&p.device).is_some_and(|r| r.up && !r.host.is_empty());
@@ -585,7 +591,7 @@ pub fn update(
     body: Deferred<Update<api::PortSettings>>,
 ) -> Shown<api::Port> {
     let visibility = Visibility::of(ctx);
-    let mut p = find(&state.network, &visibility, ctx.param("id"))?.clone();
+    let mut p = find_own(&state.network, &visibility, ctx.param("id"))?.clone();
     let Update(mut settings) = body.0?;
     check_request(state, &visibility, &settings)?;
     port_attributes::apply(state, &p, &settings)?;

@@ -302,7 +302,7 @@ pub fn attach(
         }
         (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified")),
         (None, Some(id)) => {
-            let mut p = ports::find(all, visibility, id)?.clone();
+            let mut p = ports::find_own(all, visibility, id)?.clone();
             if !p.device.is_empty() {
                 let message = format!(
                     "Unable to complete operation on port {} for network {}. Port already has an attached device {}.",
@@ -330,7 +330,10 @@ pub fn attach(
         }
         (Some(id), None) => {
             let s = subnets::find(all, visibility, id)?.clone();
-            if !visibility.owns(&s.project) {
+
+            // The interface takes the gateway's address, so sharing a network with everybody is not enough.
+            let is_invited = crate::sharing::is_shared_by_name(all, &s.network, visibility.project());
+            if !visibility.owns(&s.project) && !is_invited {
                 let message =
                     format!("Cannot add interface to router: subnet {id} belongs to another project");
                 return Err(bad_of("router", message));

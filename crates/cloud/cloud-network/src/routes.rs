@@ -45,10 +45,16 @@ fn named(ctx: &Ctx<'_>, state: &State) -> Target {
         .or_else(|| all.pools.get(id).filter(|p| visibility.pool(all, p)).map(|p| &p.project))
         .or_else(|| all.scopes.get(id).filter(|s| visibility.scope(all, s)).map(|s| &s.project))
         .or_else(|| all.groups.get(id).filter(|g| visibility.group(all, g)).map(|g| &g.project))
-        .or_else(|| all.qos.get(id).filter(|q| visibility.qos(all, q)).map(|q| &q.project));
+        .or_else(|| all.qos.get(id).filter(|q| visibility.qos(all, q)).map(|q| &q.project))
+        .or_else(|| all.ports.get(id).filter(|p| visibility.port(all, p)).map(|p| &p.project));
 
-    // (Ports, policies of RBAC, routers and floating addresses are seen by those alone who may change them.)
+    // (Policies of RBAC, routers, trunks and floating addresses are seen by their owners alone.)
     of(owner.map(String::as_str).or(own))
+}
+
+/// Whoever sees a port may delete it: its own project, and that of its network.
+fn own(ctx: &Ctx<'_>, _: &State) -> Target {
+    of(ctx.caller().project())
 }
 
 fn project(ctx: &Ctx<'_>, _: &State) -> Target {
@@ -83,7 +89,7 @@ pub const ABSENT: &[Absent] = &[
     ("/v2.0/qos/policies/{id}/minimum_packet_rate_rules", "QoS rules other than bandwidth limits"),
     ("/v2.0/qos/policies/{id}/packet_rate_limit_rules", "QoS rules other than bandwidth limits"),
     ("/v2.0/routers/{id}/conntrack_helpers", "conntrack helpers"),
-    ("/v2.0/routers/{id}/l3-agents", "the scheduling of routers"),
+    ("/v2.0/routers/{id}/l3-agents", "the scheduling of routers by hand"),
     ("/v2.0/segments", "segments"),
     ("/v2.0/service_profiles", "flavors of routers"),
     ("/v2.0/sfc", "service function chains"),
@@ -141,7 +147,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Post, "/v2.0/ports", Rule("create_port", new), ports::create),
     route!(Get, "/v2.0/ports/{id}", Rule("get_port", none), ports::show),
     route!(Put, "/v2.0/ports/{id}", Rule("update_port", named), ports::update),
-    route!(Delete, "/v2.0/ports/{id}", Rule("delete_port", named), ports::delete),
+    route!(Delete, "/v2.0/ports/{id}", Rule("delete_port", own), ports::delete),
     route!(Get, "/v2.0/ports/{id}/bindings/{host}", Rule("get_port_binding", none), ports::binding),
     route!(Get, "/v2.0/security-groups", Rule("get_security_group", none), groups::list),
     route!(Post, "/v2.0/security-groups", Rule("create_security_group", new), groups::create),
@@ -162,6 +168,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v2.0/routers/{id}", Rule("get_router", none), routers::show),
     route!(Put, "/v2.0/routers/{id}", Rule("update_router", named), routers::update),
     route!(Delete, "/v2.0/routers/{id}", Rule("delete_router", named), routers::delete),
+    route!(Get, "/v2.0/routers/{id}/l3-agents", Rule("get_agent", none), about::agents_of_router),
     route!(
         Put,
         "/v2.0/routers/{id}/add_router_interface",

@@ -138,7 +138,8 @@ pub fn plug(
                 return Err(invalid(format!("Network {id} requires a subnet in order to boot instances on")));
             }
 
-            quotas::check(all, project, "port", 1)?;
+            let as_nova = |_| Fault::forbidden("Maximum number of ports exceeded");
+            quotas::check(all, project, "port", 1).map_err(as_nova)?;
             let mut p = ports::new(ctx, all, project, &n.id, OWNER, server);
             p.security = n.port_security;
             if p.security {

@@ -16,6 +16,11 @@ pub fn grants(all: &Tables, object: &str, access: Access, project: &str) -> bool
     [project, ALL_PROJECTS].iter().any(|target| is_stored(all, object, access, target))
 }
 
+/// True if a policy shares the object with this very project.
+pub fn is_shared_by_name(all: &Tables, object: &str, project: &str) -> bool {
+    is_stored(all, object, Access::Shared, project)
+}
+
 /// The ids of the resources that stored policies open to a project.
 pub fn granted<'t>(all: &'t Tables, project: &str) -> impl Iterator<Item = &'t str> + use<'t> {
     let policies = all.rbac.by(RbacBy::Target(project)).chain(all.rbac.by(RbacBy::Target(ALL_PROJECTS)));

@@ -1,6 +1,6 @@
 //! Trunks: a guest reaches the networks of the subports by VLAN tags on the parent's interface.
 
-use crate::input::{self, fault, forbidden, invalid};
+use crate::input::{self, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
@@ -67,12 +67,9 @@ pub fn list_subports(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Subpor
     Ok(Success::new(api::Subports { sub_ports: subports::shown(&state.network, &trunk.parent, false) }))
 }
 
-/// A port of the caller that is in no trunk. The owner of a network sees other projects' ports, too.
+/// A port of the caller that is in no trunk.
 fn free_port(all: &Tables, visibility: &Visibility, id: &str) -> Result<Port, Fault> {
-    let p = ports::find(all, visibility, id)?;
-    if !visibility.owns(&p.project) {
-        return Err(forbidden("update_port"));
-    }
+    let p = ports::find_own(all, visibility, id)?;
     if p.trunk.is_some() || p.is_own() {
         return Err(fault(409, "TrunkPortInUse", format!("Port {id} is in use by a trunk or a router.")));
     }

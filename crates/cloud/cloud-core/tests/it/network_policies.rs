@@ -68,6 +68,43 @@ fn a_shared_network_is_used_by_its_target_and_changed_by_its_owner() {
 }
 
 #[test]
+fn the_owner_of_a_network_sees_and_deletes_another_projects_port_and_changes_nothing_of_it() {
+    let script = format!(
+        r#"member 201 {}
+        stranger 201 POST ports {{"port":{{"network_id":"$networks"}}}} => guest
+        member 200 GET ports/$guest
+        member 403 PUT ports/$guest {{"port":{{"security_groups":[],"port_security_enabled":false}}}}
+        member 403 PUT ports/$guest {{"port":{{"admin_state_up":false}}}}
+        member 403 PUT ports/$guest/tags/mine
+        member 403 DELETE ports/$guest/tags
+        member 403 PUT routers/$routers/add_router_interface {{"port_id":"$guest"}}
+        stranger 200 PUT ports/$guest {{"port":{{"name":"mine"}}}}
+        member 204 DELETE ports/$guest"#,
+        share("network", "$networks", "shared", "^project"),
+    );
+    play(&mut Scene::default(), &script);
+}
+
+#[test]
+fn a_subnet_joins_another_projects_router_only_if_its_network_is_shared_by_name() {
+    let join = r#"PUT routers/$theirs/add_router_interface {"subnet_id":"$inner"}"#;
+    let script = format!(
+        r#"member 201 POST networks {{"network":{{}}}} => lan
+        member 201 POST subnets {{"subnet":{{"network_id":"$lan","cidr":"10.77.0.0/24","ip_version":4}}}} => inner
+        stranger 201 POST routers {{"router":{{}}}} => theirs
+        admin 201 {}
+        stranger 400 {join}
+        member 201 {}
+        stranger 200 {join}
+        stranger 403 GET routers/$theirs/l3-agents
+        admin 200 GET routers/$theirs/l3-agents"#,
+        share("network", "$lan", "shared", "*"),
+        share("network", "$lan", "shared", "^project"),
+    );
+    play(&mut Scene::default(), &script);
+}
+
+#[test]
 fn a_shared_group_is_joined_and_never_changed_by_its_target() {
     let script = format!(
         r#"member 201 {} => grant
