@@ -80,10 +80,14 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<BackupResponse>, Hal
     Ok(Success::new(BackupResponse { backup: view(ctx, state, backup) }))
 }
 
-/// The newest backup that another one can follow.
-fn newest<'s>(all: &'s Tables, volume: &str) -> Option<&'s Backup> {
+/// The newest backup that another one can follow. Those from before a transfer are another project's.
+fn newest<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Backup> {
     let whole = |b: &&Backup| b.status == CopyStatus::Available && b.snapshot.is_none();
-    all.backups.by(BackupsBy::Volume(volume)).filter(whole).max_by_key(|b| b.created)
+    all.backups
+        .by(BackupsBy::Volume(&v.id))
+        .filter(whole)
+        .filter(|b| b.project == v.project)
+        .max_by_key(|b| b.created)
 }
 
 /// The facts that stock's service wants to find beside a backup.
@@ -153,7 +157,7 @@ pub fn create(
     let mut base = format!("volume-{}.backup.{id}", v.id);
     if incremental {
         let none = || Fault::bad_request("Invalid backup: No backups available to do an incremental backup.");
-        let before = newest(&state.volume, &v.id).ok_or_else(none)?;
+        let before = newest(&state.volume, &v).ok_or_else(none)?;
         // After a reset of the volume's status: both would write to one image.
         if state.volume.backups.by(BackupsBy::Source(&v.id)).any(|b| b.base == before.base) {
             return Err(

@@ -2,12 +2,14 @@
 
 use crate::common::{answer_list, body, display_text, flag, links, listable, lost, project};
 use crate::find;
-use crate::quotas::check;
+use crate::moves::own_snapshots;
+use crate::quotas::{check, check_size};
 use cloud_state::list::Candidates;
-use cloud_state::volume::{Snapshot, SnapshotsBy, Status, Transfer, TransfersBy, Volume};
+use cloud_state::volume::{Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume};
 use cloud_state::{Ctx, Reply, State};
 use data_encoding::HEXLOWER;
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 use serde_json::{Map, Value, json};
 use subtle::ConstantTimeEq;
 
@@ -88,6 +90,15 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     drop(snapshots);
     crate::move_status::check_idle(state, &v.id)?;
+
+    let no_snapshots = flag(f, "no_snapshots")?.unwrap_or(false) && ctx.is_from(55);
+    if no_snapshots {
+        check_snapshots_can_stay(state, &v)?;
+    }
+
+    // An offer that has outlived a reset of the status must not come to life again.
+    state.volume.transfers.remove_by(TransfersBy::Volume(&v.id));
+
     let key = HEXLOWER.encode(&ctx.random()[..KEY_LEN / 2]);
     let transfer = Transfer {
         id: ctx.new_uuid(),
@@ -95,7 +106,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         name: display_text(f, "name")?,
         key: key.clone(),
         from: v.project.clone(),
-        no_snapshots: flag(f, "no_snapshots")?.unwrap_or(false) && ctx.is_from(55),
+        no_snapshots,
         created: ctx.now.into(),
     };
 
@@ -104,6 +115,24 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.volume.transfers.put(transfer);
     state.volume.save(Volume { status: Status::AwaitingTransfer, updated: Some(ctx.now.into()), ..v });
     Ok(Answer::json(202, &json!({"transfer": shown})))
+}
+
+/// Snapshots that stay with their project still lie in the volume, and share its key.
+fn check_snapshots_can_stay(state: &State, v: &Volume) -> Result<(), Fault> {
+    if own_snapshots(&state.volume, v).next().is_none() {
+        return Ok(());
+    }
+    if v.encryption.is_some() {
+        return Err(Fault::bad_request("Invalid volume: It is encrypted, so its snapshots must go with it."));
+    }
+
+    state.check_level(CloudLevel::V5, "a transfer that leaves snapshots behind")
+}
+
+/// An administrator's reset can have freed the volume since the offer was made.
+fn is_open(all: &Tables, t: &Transfer, v: &Volume) -> bool {
+    let is_newest = all.transfers.by(TransfersBy::Volume(&v.id)).all(|other| other.created <= t.created);
+    v.status == Status::AwaitingTransfer && v.project == t.from && is_newest
 }
 
 fn free(ctx: &Ctx<'_>, state: &mut State, volume: &str) {
@@ -116,8 +145,11 @@ fn free(ctx: &Ctx<'_>, state: &mut State, volume: &str) {
 /// `DELETE /v3/{project_id}/os-volume-transfer/{transfer_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let t = find(ctx, state)?.clone();
+    let holds_volume = state.volume.volumes.get(&t.volume).is_some_and(|v| is_open(&state.volume, &t, v));
     state.volume.transfers.remove(&t.id);
-    free(ctx, state, &t.volume);
+    if holds_volume {
+        free(ctx, state, &t.volume);
+    }
     Ok(Answer::empty(202))
 }
 
@@ -134,13 +166,20 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let project = project(ctx)?;
     let user = ctx.caller().token.user.clone();
     let v = state.volume.volumes.get(&t.volume).ok_or_else(|| lost("Volume", &t.volume))?.clone();
-    let snapshots: Vec<Snapshot> = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).cloned().collect();
-    if t.no_snapshots && !snapshots.is_empty() {
-        // (Its snapshots lie in the volume itself; they cannot belong to somebody else.)
-        return Err(Fault::bad_request("Invalid volume: it has snapshots, which can only go with it").into());
+    if !is_open(&state.volume, &t, &v) {
+        let message =
+            format!("Invalid volume: Transfer {} is no longer offered: its volume was reset.", t.id);
+        return Err(Fault::bad_request(message).into());
+    }
+
+    let mut snapshots: Vec<Snapshot> = own_snapshots(&state.volume, &v).cloned().collect();
+    if t.no_snapshots {
+        check_snapshots_can_stay(state, &v)?;
+        snapshots.clear();
     }
 
     if project != v.project {
+        check_size(state, &project, v.size)?;
         let size = v.size + snapshots.iter().map(|s| s.size).sum::<u64>();
         let more = [("volumes", 1), ("gigabytes", size), ("snapshots", snapshots.len() as u64)];
         check(state, &project, &v.volume_type_id, &more)?;
@@ -152,7 +191,7 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     let volume = v.id.clone();
     state.volume.save(Volume { project, user, ..v });
-    state.volume.transfers.remove(&t.id);
+    state.volume.transfers.remove_by(TransfersBy::Volume(&volume));
     free(ctx, state, &volume);
     Ok(Answer::json(202, &json!({"transfer": short_json(ctx, &t)})))
 }

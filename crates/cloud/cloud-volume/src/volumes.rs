@@ -265,7 +265,12 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
 
         // The image that has the snapshot now may be gone before the copy ends.
         move_status::check_idle(state, &of.id)?;
-        (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
+        v.bootable = of.bootable;
+
+        // After a transfer, the volume's properties are its new owner's.
+        if of.project == s.project {
+            v.image_metadata.clone_from(&of.image_metadata);
+        }
         (volume_type, near) = (Some(s.volume_type_id.clone()), of.placement.backend.as_deref());
         (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
         let origin = Origin::Snapshot { snapshot: id.clone(), volume: s.volume.clone() };
@@ -437,7 +442,8 @@ pub fn begin_delete(
 
     let is_held = holders::refusal(state, Action::DeleteVolume, &v.id, &[]).is_some();
     let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some();
-    if is_held || !(has_status || force) || snapshots && !cascade {
+    let keeps_others = all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.project != v.project);
+    if is_held || !(has_status || force) || snapshots && !cascade || keeps_others {
         let message = "Invalid volume: Volume status must be available or error or error_restoring or \
                     error_extending or error_managing and must not be migrating, attached, belong to a group, \
                     have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";

@@ -58,6 +58,7 @@ mod sign_on;
 mod store;
 mod sync;
 mod tls;
+mod transfers;
 mod typed_bodies;
 mod typed_routes;
 mod unified_limits;
