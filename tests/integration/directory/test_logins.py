@@ -102,6 +102,12 @@ def test_wrong_passwords_and_names_with_a_meaning_in_ldap_are_refused(operator, 
         assert operator.status(user) == 401
 
 
+def test_a_name_is_looked_up_without_regard_to_case(cloud, operator):
+    for kind, asked in ("users", "ANN"), ("groups", "Engineers"):
+        listed = cloud.ok("GET", f"/identity/v3/{kind}?name={asked}")[kind]
+        assert {found["name"] for found in listed} == {asked.lower()}
+
+
 def test_a_login_brings_a_new_user_and_its_groups_at_once(operator, first, shop):
     first.add(first.person("n(e)w*"))
     first.replace(first.dn("web"), "member", first.dn("ann"), first.dn("engineers"), first.dn("n(e)w*"))

@@ -1,6 +1,6 @@
 //! Groups of users.
 
-use crate::lists::{collection, page_of_table, respond};
+use crate::lists::{collection, page_of_actors, respond};
 use crate::projects::find_domain;
 use crate::{directory, users};
 use cloud_api::Success;
@@ -33,7 +33,8 @@ fn check_name(all: &Tables, g: &Group) -> Result<(), Fault> {
 
 /// `GET /v3/groups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let page = page_of_table(ctx, &["name", "domain_id"], &state.identity.groups, |g| {
+    let is_of_directory = |g: &Group| state.identity.directories.get(&g.domain).is_some();
+    let page = page_of_actors(ctx, &["name", "domain_id"], &state.identity.groups, is_of_directory, |g| {
         let is_listed = ctx.only_domain().is_none_or(|d| d == g.domain);
         is_listed.then(|| ctx.linked(&format!("/v3/groups/{}", g.id), g.json()))
     })?;

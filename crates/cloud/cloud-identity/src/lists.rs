@@ -29,19 +29,17 @@ impl<'a> Filter<'a> {
             _ => return None,
         };
 
-        let ignores_case = comparator.starts_with('i');
-        Some(Filter {
-            field,
-            compare,
-            ignores_case,
-            value: if ignores_case { value.to_lowercase() } else { value },
-        })
+        Some(Filter { field, compare, ignores_case: comparator.starts_with('i'), value })
     }
 
-    fn matches(&self, item: &Value) -> bool {
+    /// A directory compares the names of its users and groups without regard to case.
+    fn matches(&self, item: &Value, is_of_directory: bool) -> bool {
+        let ignores_case = self.ignores_case || (is_of_directory && self.field == "name");
         match &item[self.field] {
             Value::Bool(have) => *have == parse_bool(&self.value).unwrap_or(true),
-            Value::String(have) if self.ignores_case => (self.compare)(&have.to_lowercase(), &self.value),
+            Value::String(have) if ignores_case => {
+                (self.compare)(&have.to_lowercase(), &self.value.to_lowercase())
+            }
             Value::String(have) => (self.compare)(have, &self.value),
             _ => false,
         }
@@ -92,7 +90,7 @@ fn page_of_values(ctx: &Ctx<'_>, fields: &[&str], mut items: Vec<Value>) -> Resu
         items.sort_by(|a, b| id(a).cmp(id(b)));
     }
 
-    Ok(filtered(ctx, fields, items.into_iter(), paging.limit))
+    Ok(filtered(ctx, fields, items.into_iter().map(|item| (item, false)), paging.limit))
 }
 
 /// The same for the records of a table, from the marker on. `render` gives nothing for one that is not
@@ -103,9 +101,21 @@ pub fn page_of_table<R>(
     table: &Table<R>,
     render: impl Fn(&R) -> Option<Value>,
 ) -> Result<Page, Fault> {
+    page_of_actors(ctx, fields, table, |_| false, render)
+}
+
+/// The same for users or groups, of which some may come from a directory.
+pub fn page_of_actors<R>(
+    ctx: &Ctx<'_>,
+    fields: &[&str],
+    table: &Table<R>,
+    is_of_directory: impl Fn(&R) -> bool,
+    render: impl Fn(&R) -> Option<Value>,
+) -> Result<Page, Fault> {
     let Paging { limit, marker } = paging(ctx)?;
     let rows = table.select_all().seek(marker.as_deref().map(|id| (0, id)), true);
-    Ok(filtered(ctx, fields, rows.filter_map(render), limit))
+    let items = rows.filter_map(|row| Some((render(row)?, is_of_directory(row))));
+    Ok(filtered(ctx, fields, items, limit))
 }
 
 /// A limit of 0 is none.
@@ -114,9 +124,17 @@ fn paging(ctx: &Ctx<'_>) -> Result<Paging, Fault> {
     Ok(if paging.limit == 0 { Paging { limit: usize::MAX, ..paging } } else { paging })
 }
 
-fn filtered(ctx: &Ctx<'_>, fields: &[&str], items: impl Iterator<Item = Value>, limit: usize) -> Page {
+/// Each item comes with whether it is of a directory.
+fn filtered(
+    ctx: &Ctx<'_>,
+    fields: &[&str],
+    items: impl Iterator<Item = (Value, bool)>,
+    limit: usize,
+) -> Page {
     let filters: Vec<_> = ctx.request.queries().filter_map(|(k, v)| Filter::parse(fields, &k, v)).collect();
-    let Cut { items, more } = list::cut(items.filter(|item| filters.iter().all(|f| f.matches(item))), limit);
+    let passing =
+        items.filter(|(item, is_of_directory)| filters.iter().all(|f| f.matches(item, *is_of_directory)));
+    let Cut { items, more } = list::cut(passing.map(|(item, _)| item), limit);
     let next = items.last().filter(|_| more).map(|last| ctx.next_url(id(last)));
     (items, ListLinks { next, ..only_page(ctx.url()) })
 }

@@ -1,6 +1,6 @@
 //! Users and their passwords.
 
-use crate::lists::{link, page, page_of_table};
+use crate::lists::{link, page, page_of_actors};
 use crate::passwords::{self, SetBy, is_right};
 use crate::projects::{self, find_domain};
 use crate::{directory, factors};
@@ -109,7 +109,8 @@ fn viewer<'c>(ctx: &'c Ctx<'_>) -> Result<impl Fn(&User) -> Option<api::User> + 
 /// `GET /v3/users`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Users>, Halt> {
     let view = viewer(ctx)?;
-    let (users, links) = page_of_table(ctx, FILTERS, &state.identity.users, |user| {
+    let is_of_directory = |user: &User| state.identity.directories.get(&user.domain).is_some();
+    let (users, links) = page_of_actors(ctx, FILTERS, &state.identity.users, is_of_directory, |user| {
         let user = Some(user).filter(|user| ctx.only_domain().is_none_or(|d| d == user.domain))?;
         Some(api::User::render(view(user)?, 0))
     })?;
