@@ -57,7 +57,9 @@ pub use ids::IdOf;
 pub use late::{Check, Enveloped, Late};
 pub use links::{Link, Relation};
 pub use response::{Accepted, Created, NoContent, Response, Success};
-pub use scalars::{Between, Count, Flag, Id, Ignored, Integer, Switch, Text, Uuid, is_uuid, parse_integer};
+pub use scalars::{
+    Between, Count, Flag, Id, Ignored, Integer, SpelledFlag, Switch, Text, Uuid, is_uuid, parse_integer,
+};
 pub use serde_json::Value as Json;
 pub use times::{NaiveTimestamp, SecondsTimestamp, Timestamp};
 pub use wire::{Cause, Invalid, Minor, Parse, Render, Wire};

@@ -123,6 +123,24 @@ impl Parse for Flag {
     }
 }
 
+/// A [`Flag`] that comes back as it was written, such as `True`.
+pub struct SpelledFlag;
+
+impl Wire for SpelledFlag {
+    type Value = (bool, String);
+
+    fn schema(minor: Minor) -> Json {
+        Flag::schema(minor)
+    }
+}
+
+impl Parse for SpelledFlag {
+    fn parse(json: &Json, minor: Minor) -> Result<(bool, String), Invalid> {
+        let flag = Flag::parse(json, minor)?;
+        Ok((flag, json.as_str().map_or_else(|| flag.to_string(), str::to_owned)))
+    }
+}
+
 /// A [`Flag`] in a query. Its key alone (`?all_tenants`) is true, and its absence false.
 pub struct Switch;
 

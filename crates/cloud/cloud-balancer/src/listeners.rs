@@ -12,6 +12,7 @@ use core::net::IpAddr;
 use hostnet_core::balancer::settings::{ForwardedHeader, Protocol, Timeouts};
 use http_core::Fault;
 use ipnet::IpNet;
+use levels::CloudLevel;
 use std::collections::BTreeMap;
 
 impl ResourceKind for Listener {
@@ -25,6 +26,11 @@ impl ResourceKind for Listener {
         let cidrs: Vec<_> = own.allowed_cidrs.iter().map(IpNet::to_string).collect();
         let has_tls = own.tls.is_some();
         let tls = own.tls.clone().unwrap_or_default();
+        let spelled = |(header, is_on): (&ForwardedHeader, &bool)| {
+            let spelling = own.header_spellings.get(header).cloned();
+            (header.word().into(), spelling.unwrap_or_else(|| is_on.to_string()))
+        };
+
         api::Listener {
             standard,
             protocol: own.protocol,
@@ -34,11 +40,7 @@ impl ResourceKind for Listener {
             loadbalancers: vec![IdOnly { id: row.balancer.clone() }],
             l7policies: ids(children::<Policy>(&state.balancer, &row.id)),
             allowed_cidrs: Some(cidrs).filter(|cidrs| !cidrs.is_empty()),
-            insert_headers: own
-                .insert_headers
-                .iter()
-                .map(|(h, on)| (h.word().into(), on.to_string()))
-                .collect(),
+            insert_headers: own.insert_headers.iter().map(spelled).collect(),
             timeout_client_data: own.timeouts.client_data,
             timeout_member_connect: own.timeouts.member_connect,
             timeout_member_data: own.timeouts.member_data,
@@ -68,11 +70,9 @@ fn cidr(text: String) -> Result<IpNet, Fault> {
     net.map(|net| net.trunc()).map_err(|_| invalid(format!("'{text}' in allowed_cidrs is no CIDR.")))
 }
 
-fn header((name, is_on): (String, bool)) -> Result<(ForwardedHeader, bool), Fault> {
+fn header(name: &str) -> Result<ForwardedHeader, Fault> {
     let known = ForwardedHeader::ALL.iter().find(|(_, header_name)| *header_name == name);
-    known
-        .map(|(header, _)| (*header, is_on))
-        .ok_or_else(|| invalid(format!("'{name}' cannot be in insert_headers.")))
+    known.map(|(header, _)| *header).ok_or_else(|| invalid(format!("'{name}' cannot be in insert_headers.")))
 }
 
 fn change(
@@ -95,7 +95,18 @@ fn change(
     }
 
     if let Some(headers) = new.insert_headers {
-        own.insert_headers = headers.into_iter().flatten().map(header).collect::<Result<_, _>>()?;
+        own.insert_headers.clear();
+        own.header_spellings.clear();
+
+        for (name, (is_on, spelling)) in headers.into_iter().flatten() {
+            let header = header(&name)?;
+            own.insert_headers.insert(header, is_on);
+
+            // Terraform would find a difference at each run.
+            if spelling != is_on.to_string() && state.level() >= CloudLevel::V5 {
+                own.header_spellings.insert(header, spelling);
+            }
+        }
     }
 
     if !own.protocol.is_http() && !own.insert_headers.is_empty() {
@@ -133,6 +144,7 @@ pub fn insert(
             .transpose()?,
         allowed_cidrs: Vec::new(),
         insert_headers: BTreeMap::new(),
+        header_spellings: BTreeMap::new(),
         timeouts: Timeouts::default(),
         tls: None,
     };

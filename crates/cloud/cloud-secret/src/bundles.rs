@@ -37,7 +37,13 @@ fn of_container(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Identity, Faul
     let is_of_certificate = container.kind == ContainerType::Certificate.as_str();
     match (part("certificate")?, part("private_key")?) {
         (Some(certificate), Some(key)) if is_of_certificate => {
-            Ok(Identity { chain: certificate + "\n" + &part("intermediates")?.unwrap_or_default(), key })
+            let intermediates = part("intermediates")?.unwrap_or_default();
+            if !intermediates.trim().is_empty() && !intermediates.replace('\0', "").contains("-----BEGIN") {
+                return Err(Fault::bad_request(
+                    "The container's intermediates must be PEM, or PKCS#7 as PEM.",
+                ));
+            }
+            Ok(Identity { chain: certificate + "\n" + &intermediates, key })
         }
         _ => {
             Err(Fault::bad_request("The container must be of the type certificate, and have a private_key."))

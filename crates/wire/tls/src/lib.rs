@@ -11,6 +11,7 @@ pub mod client_files;
 mod connector;
 pub mod key_pair;
 pub mod pem;
+mod pkcs7;
 mod probe;
 mod provider;
 mod trust;

@@ -57,7 +57,9 @@ pub(crate) fn encode_key(key: &PrivateKeyDer<'_>) -> String {
 pub fn certificates(text: &str) -> anyhow::Result<Vec<CertificateDer<'static>>> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     // The parser's own message could quote a key.
-    let all = all.map_err(|_| anyhow!("the certificate's PEM is cut short or damaged"))?;
+    let mut all = all.map_err(|_| anyhow!("the certificate's PEM is cut short or damaged"))?;
+    all.extend(crate::pkcs7::certificates(text)?);
+
     let hint = "`openssl x509 -inform der` and `openssl pkcs12 -nodes` convert other forms";
     ensure!(!all.is_empty(), "there is no block BEGIN CERTIFICATE; {hint}");
     Ok(all)

@@ -2,7 +2,8 @@
 
 use super::forms::{ActionType, Clearable, HttpVersion, IpAddress, SpelledAddress, Unsupported};
 use crate::{
-    Between, Defaulted, Flag, Flatten, Ignored, Integer, List, MapOf, Nullable, Switch, Text, request,
+    Between, Defaulted, Flag, Flatten, Ignored, Integer, List, MapOf, Nullable, SpelledFlag, Switch, Text,
+    request,
 };
 use hostnet_core::balancer::settings::{
     Algorithm, Alpn, ClientAuthentication, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol,
@@ -86,7 +87,7 @@ request! {
         connection_limit: Limit,
         default_pool_id: Nullable<Reference>,
         allowed_cidrs: Nullable<List<Text<1, 64>, 200>>,
-        insert_headers: Nullable<MapOf<Name, Flag, 16>>,
+        insert_headers: Nullable<MapOf<Name, SpelledFlag, 16>>,
         timeout_client_data: Nullable<Timeout>,
         timeout_member_connect: Nullable<Timeout>,
         timeout_member_data: Nullable<Timeout>,

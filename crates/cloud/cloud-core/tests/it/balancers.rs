@@ -219,3 +219,12 @@ fn any_monitor_keeps_its_http_version_but_only_one_of_http_uses_it() {
     let sent = monitors.find(|monitor| monitor["id"] == made["healthmonitor"]["id"]).unwrap();
     assert_eq!(sent["settings"]["http"], Value::Null);
 }
+
+#[test]
+fn a_header_reads_back_as_it_was_written() {
+    let mut s = Scene::default();
+    let headers = json!({"X-Forwarded-For": "True", "X-Forwarded-Port": "false"});
+    let change = json!({"listener": {"insert_headers": headers}});
+    assert_eq!(request(&mut s, "PUT", "listeners/$listeners", change).0, 200);
+    assert_eq!(get(&mut s, "listeners/$listeners")["insert_headers"], headers);
+}

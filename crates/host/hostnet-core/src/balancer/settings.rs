@@ -70,6 +70,9 @@ pub struct Listener {
     /// Empty: all clients.
     pub allowed_cidrs: Vec<IpNet>,
     pub insert_headers: BTreeMap<ForwardedHeader, bool>,
+    /// Their values as they were written, where that is not `true` or `false`. From format level 5 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub header_spellings: BTreeMap<ForwardedHeader, String>,
     pub timeouts: Timeouts,
     /// Exactly those of [`Protocol::TerminatedHttps`] have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

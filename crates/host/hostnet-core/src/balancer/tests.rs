@@ -18,6 +18,7 @@ fn balancer(protocol: Protocol, weights: &[u16]) -> Balancer {
         default_pool: Some(pool.id.clone()),
         allowed_cidrs: Vec::new(),
         insert_headers: BTreeMap::new(),
+        header_spellings: BTreeMap::new(),
         timeouts: Timeouts::default(),
         tls: None,
     };

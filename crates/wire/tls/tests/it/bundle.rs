@@ -19,6 +19,8 @@ const ENCRYPTED: &[u8] = include_bytes!("../golden/encrypted.p12");
 const CRL: &[u8] = include_bytes!("../golden/revoked.crl");
 const EC: &[u8] = include_bytes!("../golden/ec.der");
 const RSA: &[u8] = include_bytes!("../golden/rsa.der");
+/// These two certificates, by `openssl crl2pkcs7`.
+const CHAIN: &[u8] = include_bytes!("../golden/chain.p7b");
 
 fn block(label: &str, der: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der))
@@ -84,4 +86,15 @@ fn a_damaged_certificate_causes_no_panic() {
 #[test]
 fn a_damaged_crl_causes_no_panic() {
     try_damaged(CRL, |der| Bundle::Revocations(block("X509 CRL", der).into()));
+}
+
+#[test]
+fn the_certificates_of_a_pkcs7_are_read_and_a_damaged_one_causes_no_panic() {
+    let read = pem::certificates(&block("PKCS7", CHAIN)).unwrap();
+    assert!(read.len() == 2 && [EC, RSA].iter().all(|der| read.iter().any(|found| found.as_ref() == *der)));
+
+    let whole = convert(&Bundle::Pkcs12(PLAIN.to_vec()), NOW).unwrap().pem;
+    try_damaged(CHAIN, |der| {
+        Bundle::Pem(Identity { chain: whole.clone() + &block("PKCS7", der), key: whole.clone() })
+    });
 }
