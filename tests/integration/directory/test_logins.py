@@ -103,7 +103,7 @@ def test_wrong_passwords_and_names_with_a_meaning_in_ldap_are_refused(operator, 
 
 
 def test_a_name_is_looked_up_without_regard_to_case(cloud, operator):
-    for kind, asked in ("users", "ANN"), ("groups", "Engineers"):
+    for kind, asked in ("users", "ANN"), ("groups", "Cloud-Users"):
         listed = cloud.ok("GET", f"/identity/v3/{kind}?name={asked}")[kind]
         assert {found["name"] for found in listed} == {asked.lower()}
 
