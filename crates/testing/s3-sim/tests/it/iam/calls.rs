@@ -23,6 +23,9 @@ const SCRIPT: &str = "\
     Policy OpenIDConnectProvider: TagX XArn Tags.member.1.Key Tags.member.1.Value, ListXTags XArn, UntagX XArn
     User: CreateAccessKey XName, ListAccessKeys XName, UpdateAccessKey XName AccessKeyId Status
     User: DeleteAccessKey XName AccessKeyId, GetAccountSummary, GetCallerIdentity, GetSessionToken
+    User: ListSSHPublicKeys XName, ListSigningCertificates XName, ListServiceSpecificCredentials XName
+    User: ListMFADevices XName, ListVirtualMFADevices, ListInstanceProfiles
+    User: GetLoginProfile XName, DeleteLoginProfile XName
     User: AddXToGroup XName GroupName, ListGroupsForX XName, RemoveXFromGroup XName GroupName
     User Group Role: GetX XName, ListXs, PutXPolicy XName PolicyName PolicyDocument, ListXPolicies XName
     User Group Role: GetXPolicy XName PolicyName, DeleteXPolicy XName PolicyName, AttachXPolicy XName PolicyArn
@@ -93,6 +96,12 @@ fn strangers_and_limited_keys_are_refused_at_every_call_that_its_owner_may_make(
         let status = eve.call(action, &parameters).status;
         assert!(!line.contains("Arn") || [403, 404].contains(&status), "{action} by eve");
 
+        untested.remove(action);
+        if action.ends_with("LoginProfile") {
+            assert_eq!(code(&alice.call(action, &parameters)), "NoSuchEntity", "no user has a password");
+            continue;
+        }
+
         let with_surplus = [&parameters[..], &[("PermissionsBoundary", "x")]].concat();
         assert_eq!(code(&alice.call(action, &with_surplus)), "ValidationError", "{action}");
         assert_eq!(directory(&rig, "alice"), before, "{action}");
@@ -101,7 +110,6 @@ fn strangers_and_limited_keys_are_refused_at_every_call_that_its_owner_may_make(
         if action == "CreateAccessKey" {
             values.insert("AccessKeyId", element(&answer, "AccessKeyId"));
         }
-        untested.remove(action);
     }
     assert_eq!(untested, BTreeSet::new());
     assert!(!text(&eve.ok("ListUsers", &[])).contains("limited"));

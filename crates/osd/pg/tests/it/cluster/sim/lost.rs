@@ -317,6 +317,7 @@ fn heads_and_clones_of_a_partial_copy_agree_once_it_is_marked_complete() {
     ["no clone", "no head"].into_iter().for_each(|name| sim.put(name, "old"));
     let snap = sim.snapshot();
     ["no clone", "no head"].into_iter().for_each(|name| sim.put(name, "new"));
+    sim.write_many(20);
     sim.come_to_rest();
     [0, 1].into_iter().for_each(|n| sim.kill(n));
     sim.come_to_rest();
