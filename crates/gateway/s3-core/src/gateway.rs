@@ -483,8 +483,8 @@ impl Gateway {
         Ok(call.bucket_name.clone())
     }
 
-    /// The bucket whose rules say which pages may read a response. Without them a browser hides the status, so
-    /// they count also if the request was refused before its bucket was opened, as for a preflight.
+    /// The bucket whose rules say which pages may read a response. Without them a browser hides the status,
+    /// so they count also if the request was refused before its bucket was opened, as for a preflight.
     async fn bucket_for_cors(&self, call: &Call, api: Api, status: u16) -> Rc<Bucket> {
         let is_unopened = call.bucket().name.is_empty() && !call.bucket_name.is_empty();
         let is_of_page = api == Api::S3 && call.head.header("origin").is_some();

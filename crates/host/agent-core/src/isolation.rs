@@ -168,7 +168,7 @@ impl Isolation {
     pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<Closing> {
         self.last_probe = Some(now);
 
-        // Closing the last host would stop everything. If another one returns and takes over, the fence shows.
+        // Closing the last host would stop everything. If another one takes over, the fence shows.
         let is_last_host = self.state.as_ref().is_some_and(|state| peers_of(state).is_empty());
         let stays_open = is_last_host && self.sees_no_fence;
         self.is_cut_off |= !stays_open && is_isolated(members, peers, self.has_lost_storage);

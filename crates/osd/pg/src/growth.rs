@@ -131,7 +131,7 @@ impl Pg {
         }
     }
 
-    /// A nearly full copy reserves for one change at a time, so trying all for each would take quadratic time.
+    /// A nearly full copy reserves for one change at a time, so trying all each time would be quadratic.
     /// A small change that stands behind large ones has its turn at the next tick.
     pub(crate) fn use_reserved_space(&mut self, ctx: &mut PgCtx<'_>) {
         let mut untried = std::mem::take(&mut self.primary.waiting_for_space);

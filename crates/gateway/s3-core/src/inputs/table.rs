@@ -30,7 +30,7 @@ pub const WATCHED_HEADERS: Names = &[
     "x-amz-website-*", "x-amz-write-*",
 ];
 
-/// Those that ask something of Swift. It ignores a client's `x-timestamp`, which rclone sends back from a HEAD.
+/// Those that ask something of Swift. It ignores a client's `x-timestamp`, which rclone sends back.
 #[rustfmt::skip]
 pub const SWIFT_HEADERS: Names = &[
     "x-account-*", "x-container-*", "x-object-*", "x-remove-*", "x-versions-*", "x-history-*", "x-copy-*",

@@ -1,6 +1,7 @@
 //! A topic's queue: one object of the class `s3`, which never splits.
 //!
-//! Its messages are sorted by the time at which they are due, those that have failed behind all others. One more row has the [`QueueState`].
+//! Its messages are sorted by the time at which they are due, those that have failed behind all others.
+//! One more row has the [`QueueState`].
 
 use super::event::{Message, Target};
 use super::settings::Topic;

@@ -1,22 +1,23 @@
 //! A copy that was never filled may have a head of one time beside clones of another. Before it counts as
 //! whole, each head learns which clones there are. No repair could tell it later, since all copies agree.
 
-use super::{Objects, StoredPg};
+use super::objects::Objects;
 use crate::lost::family::{attr, snapset_of, stored_family};
+use crate::missing::Missing;
 use bytes::Bytes;
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_ops::info::{OI_ATTR, SS_ATTR, oi_flag};
 use osd_ops::{ObjectInfo, SnapSet};
-use types::{Errno, HObject};
+use types::{Errno, HObject, SpgId};
 
 /// Adds the changes to `txn`. What cannot be read is left to the next scrub.
-pub(super) fn reconcile(store: &dyn ObjectStore, pg: &StoredPg, txn: &mut Transaction) {
-    let coll = CollId::Pg(pg.info.pgid);
+pub(super) fn reconcile(store: &dyn ObjectStore, pgid: SpgId, missing: &Missing, txn: &mut Transaction) {
+    let coll = CollId::Pg(pgid);
     let mut last_head = None;
 
-    for head in Objects::new(store, pg.info.pgid).map_while(Result::ok).map(|oid| oid.head()) {
+    for head in Objects::new(store, pgid).map_while(Result::ok).map(|oid| oid.head()) {
         // Giving up a missing object builds its family's snap set anew.
-        let is_due = last_head.as_ref() != Some(&head) && !pg.missing.contains_family(&head);
+        let is_due = last_head.as_ref() != Some(&head) && !missing.contains_family(&head);
         if is_due && let Ok(ops) = changes_of(store, coll, &head) {
             txn.ops.extend(ops);
         }

@@ -6,10 +6,12 @@ mod export;
 mod families;
 mod format;
 mod import;
+mod objects;
 
 pub use export::{ExportError, ExportEvent, export};
 pub use format::{ExportReader, ExportWriter, FormatError, Header, ObjectStart, Record};
 pub use import::{Import, is_partial_import};
+pub use objects::Objects;
 
 use crate::info::{PastInterval, PgInfo};
 use crate::log::PgLog;
@@ -17,7 +19,7 @@ use crate::map::Placement;
 use crate::missing::Missing;
 use crate::persist::{self, MetaDelta, PgError};
 use levels::{Level, StorageLevel};
-use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
+use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_ops::snap::SnapMapper;
 use serde_json::Value;
 use types::{Epoch, Fsid, HObject, OsdId, SnapId, SpgId};
@@ -74,7 +76,7 @@ impl StoredPg {
         // would give other bytes there. So the PG begins anew, which makes backfill compare every object.
         if self.info.is_incomplete() {
             self.info.history.epoch_created = epoch;
-            families::reconcile(store, &self, &mut txn);
+            families::reconcile(store, self.info.pgid, &self.missing, &mut txn);
         }
 
         self.info.counters.invalid |= store.level() >= StorageLevel::V2;
@@ -115,50 +117,5 @@ fn map_clone(store: &dyn ObjectStore, coll: CollId, oid: &HObject, snaps: &[Snap
     if !oid.is_head() {
         // An entry that cannot be read only delays trimming: the head's snap set stays the truth.
         let _ = SnapMapper::new(coll).set(store, oid, snaps, &mut txn.ops);
-    }
-}
-
-/// The clients' objects in a stored PG, in their order. It ends after an error.
-pub struct Objects<'a> {
-    store: &'a dyn ObjectStore,
-    pgid: SpgId,
-    page: std::vec::IntoIter<HObject>,
-    /// Where the next page begins.
-    next: Option<HObject>,
-}
-
-impl<'a> Objects<'a> {
-    const PAGE: usize = 256;
-
-    /// All of them.
-    pub fn new(store: &'a dyn ObjectStore, pgid: SpgId) -> Self {
-        Self::starting_at(store, pgid, HObject { pool: pgid.pg.pool, ..HObject::MIN })
-    }
-
-    /// Those from `first` on.
-    pub fn starting_at(store: &'a dyn ObjectStore, pgid: SpgId, first: HObject) -> Self {
-        Objects { store, pgid, page: Vec::new().into_iter(), next: Some(first) }
-    }
-}
-
-impl Iterator for Objects<'_> {
-    type Item = Result<HObject, StoreError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            if let Some(oid) = self.page.find(|oid| persist::is_user_object(self.pgid, oid)) {
-                return Some(Ok(oid));
-            }
-
-            let mut page = match self.store.list(CollId::Pg(self.pgid), &self.next.take()?, Self::PAGE + 1) {
-                Ok(page) => page,
-                Err(e) => return Some(Err(e)),
-            };
-            if page.len() > Self::PAGE {
-                self.next = page.pop();
-            }
-
-            self.page = page.into_iter();
-        }
     }
 }
