@@ -54,6 +54,7 @@ mod scoped_roles;
 mod server_requests;
 mod server_snapshots;
 mod settling;
+mod sharing;
 mod sign_on;
 mod store;
 mod sync;
