@@ -143,6 +143,22 @@ def test_the_audit_log_names_actions_and_what_was_made(module_cluster, admin, ma
     assert stop["status"] == 202
 
 
+def test_logins_have_a_log_that_names_no_unknown_user(module_cluster, admin, name):
+    member = admin.new_member(name)
+    for user in name, PASSWORD:
+        password = {"user": {"name": user, "domain": {"id": "default"}, "password": "wrong"}}
+        login = {"auth": {"identity": {"methods": ["password"], "password": password}}}
+        assert send(admin, "POST", "/identity/v3/auth/tokens", {}, login)[0].status == 401
+
+    text = (module_cluster.dir / "log/cloud.logins.log").read_text("ascii")
+    admitted, refused, unknown = (json.loads(line) for line in text.splitlines()[-3:])
+    assert (admitted["status"], admitted["user"]["id"], admitted["project"]["id"]) == (201, member.user, member.project)
+    assert (refused["status"], refused["user"]["id"], refused["methods"]) == (401, member.user, ["password"])
+    assert (unknown["user"], unknown["client"]) == (None, "127.0.0.1")
+    assert PASSWORD not in text
+    assert member.token not in text
+
+
 def test_the_audit_log_has_refusals_but_no_reads_strangers_or_secrets(module_cluster, admin, credential, made):
     member = admin.new_member(ODD)
     before = len(audit_lines(module_cluster))

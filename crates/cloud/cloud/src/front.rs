@@ -1,7 +1,7 @@
 //! The shell's part in a client's request: the audit log, the page of metrics, the steward's backup, and
 //! new settings of TLS.
 
-use crate::audit::{AuditLog, Pending};
+use crate::audit::{AuditLog, Pending, PendingLogin};
 use crate::folder::CommonFiles;
 use crate::requests::unavailable;
 use crate::shell::Shell;
@@ -9,7 +9,7 @@ use crate::{backup, backup_relay, flows, large_bodies};
 use backup_core::Key;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cloud_core::audit::AuditEntry;
+use cloud_core::audit::{AuditEntry, LoginEntry};
 use cloud_core::{members, metrics};
 use http::{Body, Limits, Reply};
 use http_core::{Answer, Method, Request};
@@ -53,6 +53,9 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     let raft_group = &shell.requests.raft_group;
     let entry = AuditEntry::begin(System::now(), &request, raft_group.machine().state());
     let mut pending = entry.map(|entry| Pending { log: &log, entry });
+    let login = LoginEntry::begin(System::now(), &request, raft_group.machine().state());
+    let mut login = login.map(|entry| PendingLogin { log: &log, entry });
+
     let is_of_tls = request.path.starts_with("/compute/tls");
     let reply = if backup_relay::applies_to(&request) {
         shell.backups.serve(&shell.requests, request).await
@@ -61,6 +64,9 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     };
     if let Some(pending) = &mut pending {
         pending.entry.answered(System::now(), &reply.answer, raft_group.machine().state());
+    }
+    if let Some(login) = &mut login {
+        login.entry.answered(&reply.answer, raft_group.machine().state());
     }
 
     if is_of_tls {

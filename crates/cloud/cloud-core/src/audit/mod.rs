@@ -3,6 +3,11 @@
 //! It takes only ids, names and the action's name: no header, query or other part of a body. So it holds no
 //! secret. [`events`] gives the lines of what the cloud does by itself about failed hosts.
 
+mod logins;
+mod text;
+
+pub use logins::{LoginEntry, LoginLines};
+
 use cloud_state::State;
 use cloud_state::compute::{Fence, Migration, MigrationKind};
 use cloud_state::feed::Changes;
@@ -12,19 +17,11 @@ use http_core::{Answer, CLIENT_HEADER, Method, Request};
 use replica::Batch;
 use serde::Serialize;
 use serde_json::{Value, json};
-use std::fmt::Write;
+use text::{Named, ascii_line, cut, time};
 use types::Utime;
 
-/// Characters of a text that a client has chosen.
-const TEXT_MAX: usize = 512;
 /// The web page asks here whether its user may change the cluster.
 const CLUSTER_CHANGE_PATH: &str = "/compute/operator/cluster";
-
-#[derive(Serialize, Debug)]
-struct Named {
-    id: String,
-    name: Option<String>,
-}
 
 /// One request that may change something.
 #[derive(Serialize, Debug)]
@@ -55,14 +52,6 @@ pub struct AuditEntry {
     name: Option<String>,
     #[serde(skip)]
     token: Option<String>,
-}
-
-fn cut(text: &str) -> String {
-    text.chars().take(TEXT_MAX).collect()
-}
-
-fn time(now: Utime) -> String {
-    cloud_state::Timestamp::from(now).micros() + "Z"
 }
 
 /// The name of the first resource in a path: empty if it is gone or has none. `None` if the path has no
@@ -216,8 +205,7 @@ impl AuditEntry {
         }
     }
 
-    /// JSON in ASCII, so that no name can end the line or steer a terminal. None if nobody was logged in:
-    /// then only a user's own password can change.
+    /// None if nobody was logged in: then only a user's own password can change.
     pub fn line(&self) -> Option<String> {
         let is_password = self.path.trim_end_matches('/').ends_with("/password");
         if self.user.is_none() && !(is_password && self.status.is_none_or(|status| status < 300)) {
@@ -229,14 +217,6 @@ impl AuditEntry {
             return None;
         }
 
-        let mut line = String::new();
-        for unit in serde_json::to_string(self).ok()?.encode_utf16() {
-            match u8::try_from(unit) {
-                Ok(byte @ ..0x7f) => line.push(byte.into()),
-                _ => write!(line, "\\u{unit:04x}").ok()?,
-            }
-        }
-
-        Some(line + "\n")
+        ascii_line(self)
     }
 }
