@@ -66,6 +66,16 @@ def test_both_factors_must_be_right_and_of_one_user(cloud, ann):
     ann.refusal(ann.password(), ann.code("70 seconds ago"))
 
 
+def test_a_code_works_once_and_voids_the_one_before(ann):
+    ann.set_rules(BOTH)
+    earlier = ann.code("30 seconds ago")
+    code = ann.code()
+    ann.log_in(ann.password(), code)
+
+    ann.refusal(ann.password(), earlier)
+    assert "has been used" in str(ann.refusal(ann.password(), code))
+
+
 def test_only_a_token_of_both_factors_gives_another(ann):
     by_password = ann.log_in(ann.password())
     ann.set_rules(BOTH)

@@ -1,6 +1,6 @@
 //! Users set up their own second factor.
 
-use crate::factors::{TOTP, credentials, fits, totp_key};
+use crate::factors::{TOTP, credentials, step_of, totp_key};
 use crate::passwords::is_right;
 use crate::{directory, user_credentials, users};
 use cloud_api::NoContent;
@@ -26,7 +26,7 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
     if !is_right {
         return Err(Fault::bad_request("The password is wrong.").into());
     }
-    if !fits(ctx, &totp_key(&body.secret)?, &body.passcode) {
+    if step_of(ctx, &totp_key(&body.secret)?, &body.passcode).is_none() {
         return Err(Fault::bad_request("The passcode is wrong. Is the device's clock right?").into());
     }
 

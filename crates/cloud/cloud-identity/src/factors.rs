@@ -43,12 +43,12 @@ pub fn passcode(key: &[u8], step: u64) -> String {
     format!("{:06}", number % 1_000_000)
 }
 
-/// True for the passcode of this step, or of the one before.
-pub fn fits(ctx: &Ctx<'_>, key: &[u8], given: &str) -> bool {
-    let step = u64::from(ctx.now.sec / STEP_SECONDS);
+/// The time step of a passcode, if it is the present one or the one before.
+pub fn step_of(ctx: &Ctx<'_>, key: &[u8], given: &str) -> Option<u64> {
+    let now = u64::from(ctx.now.sec / STEP_SECONDS);
     let given = given.replace(' ', "");
-    let is_given = |step| bool::from(passcode(key, step).as_bytes().ct_eq(given.as_bytes()));
-    is_given(step) | is_given(step.saturating_sub(1))
+    let is_given = |step: &u64| bool::from(passcode(key, *step).as_bytes().ct_eq(given.as_bytes()));
+    [now.saturating_sub(1), now].into_iter().filter(is_given).max()
 }
 
 /// The user's authenticators.
@@ -57,13 +57,24 @@ pub fn credentials<'s>(state: &'s State, user: &str) -> impl Iterator<Item = &'s
     all.filter(|credential| credential.credential_type == TOTP)
 }
 
-/// Refuses a passcode that none of the user's credentials gives now.
-pub fn check_passcode(ctx: &Ctx<'_>, state: &State, user: &User, given: &str) -> Result<(), Fault> {
-    let mut keys = credentials(state, &user.id).filter_map(|credential| totp_key(&credential.blob).ok());
-    match ctx.local.logins.try_passcode(ctx.now, &user.id, keys.any(|key| fits(ctx, &key, given))) {
-        Some(true) => Ok(()),
-        Some(false) => Err(Fault::unauthorized()),
-        None => Err(Fault::new(401, "Too many passcodes were wrong. Try again in five minutes.")),
+/// The step of a passcode that one of the user's credentials gives now, and that no login has used.
+pub fn check_passcode(ctx: &Ctx<'_>, state: &State, user: &User, given: &str) -> Result<u64, Fault> {
+    let keys = credentials(state, &user.id).filter_map(|credential| totp_key(&credential.blob).ok());
+    let step = keys.filter_map(|key| step_of(ctx, &key, given)).max();
+
+    // A step far ahead was recorded by a wrong clock. It must not lock the user out.
+    let used =
+        user.password_state.passcode_step.filter(|used| *used <= u64::from(ctx.now.sec / STEP_SECONDS) + 1);
+    let unused = step.filter(|step| Some(*step) > used);
+
+    // A used one counts as wrong, or whoever has seen it could renew the tries.
+    if ctx.local.logins.try_passcode(ctx.now, &user.id, unused.is_some()).is_none() {
+        return Err(Fault::new(401, "Too many passcodes were wrong. Try again in five minutes."));
+    }
+    match (unused, step) {
+        (Some(step), _) => Ok(step),
+        (None, Some(_)) => Err(Fault::new(401, "This passcode has been used. Wait for the next one.")),
+        (None, None) => Err(Fault::unauthorized()),
     }
 }
 

@@ -1,8 +1,8 @@
 //! `POST /v3/auth/tokens`: from a password, a passcode, a token or an application credential to a token.
 //!
 //! A wrong user, password or scope gets the same 401. A token that cannot be read gets 404. A login
-//! changes nothing that is replicated, so any member can do it. Only a trust that counts its uses needs the
-//! leader.
+//! changes nothing that is replicated, so any member can do it. Only a passcode, and a trust that counts its
+//! uses, need the leader.
 
 use crate::credentials::secret_hash;
 use crate::factors::{self, TOTP};
@@ -19,7 +19,8 @@ use cloud_state::identity::{
 use cloud_state::service::Run;
 use cloud_state::{Ctx, Halt, Password, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
-use serde_json::Value;
+use levels::CloudLevel;
+use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use subtle::ConstantTimeEq;
 
@@ -36,6 +37,8 @@ pub struct Proven {
     /// The one scope that may be entered so.
     only: Option<Scope>,
     credential: Option<String>,
+    /// The time step of its passcode.
+    passcode_step: Option<u64>,
 }
 
 impl Proven {
@@ -48,6 +51,7 @@ impl Proven {
             parent: None,
             only: None,
             credential: None,
+            passcode_step: None,
         }
     }
 }
@@ -158,7 +162,15 @@ fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt>
     let only = token.credential.is_some().then(|| token.scope.clone());
     let until = Some(token.expires);
     let parent = token.audit.into_iter().next();
-    Ok(Proven { user: token.user, methods, until, parent, only, credential: token.credential })
+    Ok(Proven {
+        user: token.user,
+        methods,
+        until,
+        parent,
+        only,
+        credential: token.credential,
+        passcode_step: None,
+    })
 }
 
 fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt> {
@@ -198,6 +210,7 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
         parent: None,
         only: Some(Scope::Project(credential.project.clone())),
         credential: Some(credential.id.clone()),
+        passcode_step: None,
     })
 }
 
@@ -278,14 +291,36 @@ fn counted_trust<'s>(ctx: &Ctx<'_>, state: &'s State) -> Option<&'s Trust> {
     state.identity.trusts.get(trust_id(Fields(&auth)).ok()??).filter(|trust| trust.remaining_uses.is_some())
 }
 
-/// The handler of a login that uses up a trust. Its token leaves when the new count is durable.
+/// True for a login with a passcode, if the cloud can record its use.
+fn uses_up_passcode(ctx: &Ctx<'_>, state: &State) -> bool {
+    let has_passcode = |auth: &Map<String, Value>| {
+        let methods = auth.get("identity").and_then(|identity| identity["methods"].as_array());
+        methods.is_some_and(|methods| methods.iter().any(|method| method == TOTP))
+    };
+    state.level() >= CloudLevel::V5 && Fields::body(ctx.request, "auth").is_ok_and(|auth| has_passcode(&auth))
+}
+
+/// The handler of a login that uses up a passcode or a trust. Its token leaves when that is durable.
 pub fn counting(ctx: &Ctx<'_>, state: &State) -> Option<Run> {
-    counted_trust(ctx, state)?;
-    Some(Run::Change(|ctx, state| {
-        let answer = answer(ctx, state)?;
-        if let Some(trust) = counted_trust(ctx, state).filter(|_| answer.status == 201).cloned() {
+    let is_counted = counted_trust(ctx, state).is_some() || uses_up_passcode(ctx, state);
+    is_counted.then_some(Run::Change(|ctx, state| {
+        let auth = Fields::body(ctx.request, "auth")?;
+        let proven = prove(ctx, state, Fields(&auth).need_object("identity")?)?;
+        let user = state.identity.users.get(&proven.user).cloned();
+        let step = proven.passcode_step.filter(|_| state.level() >= CloudLevel::V5);
+
+        let answer = admit(ctx, state, Fields(&auth), proven)?.into_answer(0);
+        if answer.status != 201 {
+            return Ok(answer);
+        }
+
+        if let Some(trust) = counted_trust(ctx, state).cloned() {
             let remaining_uses = trust.remaining_uses.map(|uses| uses - 1);
             state.identity.trusts.put(Trust { remaining_uses, ..trust });
+        }
+        if let Some(mut user) = user.filter(|_| step.is_some()) {
+            user.password_state.passcode_step = step;
+            state.identity.users.put(user);
         }
         Ok(answer)
     }))
@@ -310,11 +345,13 @@ fn by_passcode(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, before: Option<Prove
         None => user.login_rules().iter().any(|rule| rule == &[TOTP]),
     };
     let user = user.filter(is_due).ok_or_else(Fault::unauthorized)?;
-    factors::check_passcode(ctx, state, user, passcode)?;
+    let passcode_step = Some(factors::check_passcode(ctx, state, user, passcode)?);
 
     Ok(match before {
-        Some(proven) => Proven { methods: [proven.methods, vec![TOTP.to_owned()]].concat(), ..proven },
-        None => Proven::by(user.id.clone(), TOTP),
+        Some(proven) => {
+            Proven { methods: [proven.methods, vec![TOTP.to_owned()]].concat(), passcode_step, ..proven }
+        }
+        None => Proven { passcode_step, ..Proven::by(user.id.clone(), TOTP) },
     })
 }
 
@@ -370,8 +407,17 @@ pub fn answer(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// A token, or the refusal with a receipt that asks for a second factor.
 pub fn login(ctx: &Ctx<'_>, state: &State) -> Result<Either<Created<TokenResponse>, Answer>, Halt> {
     let auth = Fields::body(ctx.request, "auth")?;
-    let auth = Fields(&auth);
-    let proven = prove(ctx, state, auth.need_object("identity")?)?;
+    let proven = prove(ctx, state, Fields(&auth).need_object("identity")?)?;
+    admit(ctx, state, Fields(&auth), proven)
+}
+
+/// Checks the rules of a user who is proven, and the scope that it asks for.
+fn admit(
+    ctx: &Ctx<'_>,
+    state: &State,
+    auth: Fields<'_>,
+    proven: Proven,
+) -> Result<Either<Created<TokenResponse>, Answer>, Halt> {
     if let Some(user) = unsatisfied(state, &proven) {
         // A receipt outlives a token's revocation, so it never stands for one.
         let has_password =

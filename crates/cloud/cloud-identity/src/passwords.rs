@@ -115,6 +115,7 @@ pub fn set(ctx: &Ctx<'_>, state: &State, user: &mut User, password: &str, by: Se
     let days = if is_provisional { Some(0) } else { rules.password_expires_days };
     let former = user.password.iter().chain(&user.password_state.former);
     user.password_state = PasswordState {
+        passcode_step: user.password_state.passcode_step,
         expires: days.map(|days| (ctx.now + DAY * days).into()),
         chosen: (by == SetBy::User && rules.minimum_password_age > 0).then(|| ctx.now.into()),
         former: former.take(rules.unique_last_password_count.saturating_sub(1)).cloned().collect(),

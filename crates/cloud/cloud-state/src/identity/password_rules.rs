@@ -129,6 +129,9 @@ pub struct PasswordState {
     pub former: Vec<String>,
     /// When an administrator last lifted a lock-out.
     pub unlocked: Option<Timestamp>,
+    /// The time step of the last passcode that has given a token. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub passcode_step: Option<u64>,
 }
 
 impl PasswordState {
