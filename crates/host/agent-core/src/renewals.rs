@@ -9,7 +9,8 @@ const FAILURES_FOR_LOSS: u32 = 2;
 /// How one renewal has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RenewalOutcome {
-    /// The storage has taken it, or has refused it for a reason of its own, such as missing rights.
+    Written,
+    /// The host has no record, or the storage has refused it for a reason of its own, such as missing rights.
     Answered,
     /// The host's address is on the blocklist.
     Fenced,
@@ -21,7 +22,8 @@ pub enum RenewalOutcome {
 pub struct Renewals {
     failures_in_a_row: u32,
     is_fenced: bool,
-    has_had_answer: bool,
+    /// The storage's last answer was to a record that it took.
+    is_written: bool,
 }
 
 impl Renewals {
@@ -30,7 +32,7 @@ impl Renewals {
             self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         } else {
             self.failures_in_a_row = 0;
-            self.has_had_answer = true;
+            self.is_written = outcome == RenewalOutcome::Written;
             self.is_fenced = outcome == RenewalOutcome::Fenced;
         }
     }
@@ -42,7 +44,7 @@ impl Renewals {
 
     /// True while the host would hear of its fence, and has not.
     pub fn shows_no_fence(&self) -> bool {
-        self.has_had_answer && !self.has_lost_storage() && !self.is_fenced
+        self.is_written && !self.has_lost_storage()
     }
 
     /// True if the storage's last answer has shown the host's fence.

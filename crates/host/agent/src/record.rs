@@ -211,7 +211,7 @@ impl RecordKeeper {
         };
 
         match timeout(REQUEST_TIMEOUT, write).await {
-            Ok(Ok(())) => Ok(RenewalOutcome::Answered),
+            Ok(Ok(())) => Ok(RenewalOutcome::Written),
             Err(_) | Ok(Err(Errno::ETIMEDOUT)) => Ok(RenewalOutcome::NoAnswer),
             Ok(Err(Errno::ESHUTDOWN)) => Ok(self.blocklisted(&client).await),
             Ok(Err(errno)) => anyhow::bail!("pool {}: {errno}", object.pool),

@@ -9,7 +9,7 @@ use crate::table::{Set, Table, hook};
 use crate::{balancer, mac, names};
 use std::time::Duration;
 
-/// IEEE 802's second type for local use. A port's filter lets no guest send it.
+/// IEEE 802's second type for local use.
 pub const ETHERTYPE: u16 = 0x88b6;
 pub const INTERVAL: Duration = Duration::from_secs(3);
 /// Two claims in a row may be lost.
@@ -55,6 +55,12 @@ pub fn of_plan(tag: &str, plan: &Plan) -> Vec<Claim> {
     claims
 }
 
+/// The rule that keeps guests from sending claims. It belongs before routing: a port's filter comes too late
+/// for the interfaces of its own host, and a port may have none.
+pub fn from_no_guest() -> String {
+    format!("iifname \"{}*\" ether type {ETHERTYPE:#06x} drop", names::tap(""))
+}
+
 /// The text for `nft` that replaces the table which heeds other hosts' claims. Without claims there is none.
 pub fn rules(tag: &str, claims: &[Claim]) -> String {
     let name = format!("{tag}-claims");
@@ -76,6 +82,7 @@ pub fn rules(tag: &str, claims: &[Claim]) -> String {
     table.chain("heed", [hook("forward", -40), heed]);
 
     // Before the bridge learns the address from the frame.
-    table.chain("silence", [hook("prerouting", -310), "iifname @superseded drop".to_owned()]);
+    table
+        .chain("silence", [hook("prerouting", -310), from_no_guest(), "iifname @superseded drop".to_owned()]);
     format!("{removal}{table}")
 }

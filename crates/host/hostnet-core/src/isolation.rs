@@ -6,9 +6,9 @@
 //! reload has flushed the rules. A flat network's bridge is the operator's, and the host may live on it.
 
 use crate::kernel_objects::{KernelObject, SERVICES_MAC, desired_objects};
-use crate::names;
 use crate::plan::Plan;
 use crate::table::{Set, Table, hook};
+use crate::{claims, names};
 use std::collections::BTreeSet;
 
 /// Family, name and value of each setting that one of our devices has on the host.
@@ -54,4 +54,5 @@ pub fn rules(table: &mut Table, plan: &Plan) {
         format!("ether saddr {SERVICES_MAC} iifname != \"{services}*\" drop"),
     ];
     table.chain("isolate-forward", forward);
+    table.chain("isolate-claims", [hook("prerouting", -320), claims::from_no_guest()]);
 }

@@ -164,10 +164,10 @@ fn the_last_host_stays_open_while_the_storage_shows_it_no_fence() {
         isolation.probed(at(21), &[false], &[false]).is_some()
     };
 
-    assert!(!closes(&[RenewalOutcome::Answered]));
-    assert!(closes(&[]), "it has no record in the storage");
-    assert!(closes(&[RenewalOutcome::Answered, RenewalOutcome::Fenced]));
-    assert!(closes(&[RenewalOutcome::Answered, RenewalOutcome::NoAnswer, RenewalOutcome::NoAnswer]));
+    assert!(!closes(&[RenewalOutcome::Written]));
+    assert!(closes(&[]) && closes(&[RenewalOutcome::Answered]), "it has no record in the storage");
+    assert!(closes(&[RenewalOutcome::Written, RenewalOutcome::Fenced]));
+    assert!(closes(&[RenewalOutcome::Written, RenewalOutcome::NoAnswer, RenewalOutcome::NoAnswer]));
 }
 
 #[test]

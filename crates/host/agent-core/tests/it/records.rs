@@ -58,14 +58,14 @@ impl World {
             let Some(renewals) = record.renewals.as_mut().filter(|_| record.begins <= now) else { continue };
             let is_answered = reaches_storage && self.stalled <= now;
             let outcome = match (is_answered, is_blocklisted) {
-                (true, false) => RenewalOutcome::Answered,
+                (true, false) => RenewalOutcome::Written,
                 (true, true) => RenewalOutcome::Fenced,
                 (false, _) if now >= record.begins + RENEWAL_TIMEOUT => RenewalOutcome::NoAnswer,
                 (false, _) => continue,
             };
 
             let isolation = &mut host.balancers.isolation;
-            if outcome == RenewalOutcome::Answered {
+            if outcome == RenewalOutcome::Written {
                 let sign = if isolation.is_cut_off() { RecordSign::CutOff } else { RecordSign::Renewed };
                 record.stored = Some((now, sign));
             }
