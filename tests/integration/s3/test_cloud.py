@@ -130,6 +130,18 @@ def test_a_members_session_ends_with_its_user(cloud, new_user):
         refused("InvalidToken", client(gateway.url, session).list_buckets)
 
 
+def test_a_session_ends_when_its_key_moves_to_another_project(cloud, new_user):
+    user, keys = new_user("member")
+    session = session_keys(service_client("sts", keys=keys).get_session_token())
+
+    [role] = cloud.ok("GET", "/identity/v3/roles?name=member")["roles"]
+    [key] = cloud.ok("GET", f"/identity/v3/credentials?user_id={user}")["credentials"]
+    cloud.ok("PUT", f"/identity/v3/projects/{cloud.project}/users/{user}/roles/{role['id']}")
+    cloud.ok("PATCH", f"/identity/v3/credentials/{key['id']}", {"credential": {"project_id": cloud.project}})
+    with Gateway() as gateway:
+        refused("InvalidToken", client(gateway.url, session).list_buckets)
+
+
 def test_a_members_key_signs_for_topics(new_user):
     sns = service_client("sns", keys=new_user("member")[1], region_name="default")
     assert sns.list_topics()["Topics"] == []

@@ -601,7 +601,14 @@ impl Gateway {
         match self.verify_own(&call.head, claim).await {
             Ok(Some((mut who, signing_key))) => {
                 if let Some(signed) = who.membership.clone() {
-                    who.is_read_only |= !Box::pin(self.member_behind(&signed, by_address)).await?.may_write;
+                    let member = Box::pin(self.member_behind(&signed, by_address)).await?;
+
+                    // A key can be moved to another project, or be made anew by another user.
+                    let is_of_project = who.user.as_ref().is_some_and(|user| user.id == member.project);
+                    if !is_of_project || who.member.as_ref() != Some(&member.user) {
+                        return Err(invalid_token());
+                    }
+                    who.is_read_only |= !member.may_write;
                 }
                 self.sign_in(call, trace, who, Some(claim))?;
                 return Ok(signing_key);

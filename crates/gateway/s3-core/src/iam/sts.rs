@@ -45,6 +45,10 @@ pub async fn run(
         _ => caller_identity(call),
     };
 
+    if let Some(document) = result.get("Credentials").and_then(|_| parameters.get("Policy")) {
+        Policy::check_level(document, &call.store).await?;
+    }
+
     parameters.check_all_used()?;
     call.issued_key = result["Credentials"]["AccessKeyId"].as_str().map(str::to_owned);
     Ok(result)
@@ -236,20 +240,22 @@ async fn assume_with_web_identity(
     // A token that was made for another service must not work here. Without client ids, the policy decides.
     let clients = &provider.provider.client_ids;
     let mut audiences = token.values("aud");
-
-    // Keycloak's access tokens name their client only in `azp`. RADOS Gateway takes both of these.
-    if !clients.is_empty() {
-        audiences.extend(["azp", "client_id"].into_iter().flat_map(|claim| token.values(claim)));
-    }
     if !clients.is_empty() || !wanted.trust.demands_audience() {
         audiences.retain(|audience| clients.contains(audience));
     }
-    let audience = audiences.first().ok_or_else(|| bad_token("is for none of the provider's client ids"))?;
+
+    // Keycloak's access tokens name their client only in `azp`. RADOS Gateway takes both of these.
+    // A condition on `aud` does not, since the token's real audience could replay it here.
+    let parties = ["azp", "client_id"].into_iter().flat_map(|claim| token.values(claim));
+    let client_ids: Vec<String> =
+        audiences.iter().cloned().chain(parties.filter(|party| clients.contains(party))).collect();
+    let audience = client_ids.first().ok_or_else(|| bad_token("is for none of the provider's client ids"))?;
 
     let claim_prefix = format!("{}:", provider.name.to_ascii_lowercase());
     let values = |key: &str| match key.strip_prefix(&claim_prefix) {
-        // The second is RADOS Gateway's name.
-        Some("aud" | "app_id") => audiences.clone(),
+        Some("aud") => audiences.clone(),
+        // RADOS Gateway's name.
+        Some("app_id") => client_ids.clone(),
         Some(claim) => token.values(claim),
         None if key == "sts:rolesessionname" => vec![wanted.session.to_owned()],
         None => Vec::from_iter(call.sender_value(key, false)),

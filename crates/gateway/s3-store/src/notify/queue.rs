@@ -19,7 +19,7 @@ use rados_core::{Object, Op};
 use types::Errno;
 
 const WITH_ROOM_MAX: usize = 10_000;
-/// In the key of a message that has failed. No number of refused events can then delay a new one.
+/// In the key of a message that has failed. A new one then waits for one rest of the worker at most.
 const RETRY_RANK: u64 = 1 << 63;
 
 cls::s3_records! {
