@@ -6,7 +6,7 @@
 use anyhow::{Context, ensure};
 use hostnet::{HeldIp, VirtualIp};
 use rados::lock::Lock;
-use rados::{Errno, Local, Pool};
+use rados::{Errno, Local, OsdFlags, Pool};
 use rustix::net::sockopt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -38,6 +38,8 @@ pub fn listen(ip: Ipv4Addr, own: SocketAddr) -> anyhow::Result<Option<TcpListene
 
 /// Holds the address whenever no other gateway does. Dropping the future gives it up.
 pub async fn compete(pool: Pool<Local>, ip: Ipv4Addr) {
+    // On a full cluster, initiators must still read and discard.
+    let pool = Pool { flags: pool.flags | OsdFlags::FULL_TRY, ..pool };
     let mut logged = String::new();
     loop {
         if let Err(e) = hold(&pool, ip).await
