@@ -226,6 +226,7 @@ pub fn snapshot(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let created = r.created()?;
     let volume = need(&all.volumes, "volume", r.str("volume_id"))?;
     let row = Snapshot {
+        former_boot: None,
         id: r.uuid("id")?,
         volume: volume.id.clone(),
         project: r.nonempty("os-extended-snapshot-attributes:project_id").unwrap_or(volume.project.clone()),

@@ -104,6 +104,7 @@ pub fn new(ctx: &Ctx<'_>, v: &Volume) -> Snapshot {
         progress: "0%".into(),
         found_as: None,
         group_snapshot: None,
+        former_boot: None,
         created: now,
         updated: None,
     }

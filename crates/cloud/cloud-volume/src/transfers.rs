@@ -5,7 +5,9 @@ use crate::find;
 use crate::moves::own_snapshots;
 use crate::quotas::{check, check_size};
 use cloud_state::list::Candidates;
-use cloud_state::volume::{Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume};
+use cloud_state::volume::{
+    BootSettings, Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume,
+};
 use cloud_state::{Ctx, Reply, State};
 use data_encoding::HEXLOWER;
 use http_core::{Answer, Fault, Fields};
@@ -172,11 +174,11 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::bad_request(message).into());
     }
 
-    let mut snapshots: Vec<Snapshot> = own_snapshots(&state.volume, &v).cloned().collect();
     if t.no_snapshots {
         check_snapshots_can_stay(state, &v)?;
-        snapshots.clear();
     }
+    let (staying, snapshots): (Vec<Snapshot>, Vec<Snapshot>) =
+        own_snapshots(&state.volume, &v).cloned().partition(|_| t.no_snapshots);
 
     if project != v.project {
         check_size(state, &project, v.size)?;
@@ -185,6 +187,9 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         check(state, &project, &v.volume_type_id, &more)?;
     }
 
+    for s in staying.into_iter().filter(|s| s.former_boot.is_none()) {
+        state.volume.save(Snapshot { former_boot: Some(BootSettings::of(&v)), ..s });
+    }
     for s in snapshots {
         state.volume.save(Snapshot { project: project.clone(), user: user.clone(), ..s });
     }

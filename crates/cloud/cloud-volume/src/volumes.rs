@@ -16,8 +16,8 @@ use cloud_state::list::Candidates;
 use cloud_state::storage::Backend;
 use cloud_state::volume::status::hold;
 use cloud_state::volume::{
-    Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, Metadata, Origin, Placement, SnapshotsBy,
-    Status, Task, TransfersBy, Volume, VolumesBy,
+    Attachment, AttachmentStatus, AttachmentsBy, BootSettings, CopyStatus, Metadata, Origin, Placement,
+    SnapshotsBy, Status, Task, TransfersBy, Volume, VolumesBy,
 };
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use http_core::{Answer, Fault};
@@ -265,13 +265,12 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
 
         // The image that has the snapshot now may be gone before the copy ends.
         move_status::check_idle(state, &of.id)?;
-        v.bootable = of.bootable;
 
-        // After a transfer, the volume's properties are its new owner's.
-        if of.project == s.project {
-            v.image_metadata.clone_from(&of.image_metadata);
-        }
-        (volume_type, near) = (Some(s.volume_type_id.clone()), of.placement.backend.as_deref());
+        // After a transfer, the volume's settings are its new owner's, who may also have left the type.
+        let boot = s.former_boot.clone().unwrap_or_else(|| BootSettings::of(of));
+        (v.bootable, v.image_metadata) = (boot.bootable, boot.image_metadata);
+        let kept_type = state.volume.types.get(&s.volume_type_id).map_or(&of.volume_type_id, |kept| &kept.id);
+        (volume_type, near) = (Some(kept_type.clone()), of.placement.backend.as_deref());
         (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
         let origin = Origin::Snapshot { snapshot: id.clone(), volume: s.volume.clone() };
         v.task = Some(Task::Create(origin));

@@ -116,3 +116,19 @@ fn a_snapshot_that_stays_behind_is_out_of_every_takers_reach() {
     store.settle(w);
     third.ok(w, Delete, &format!("volumes/{volume}"), Value::Null);
 }
+
+#[test]
+fn a_snapshot_that_stays_behind_boots_as_its_volume_did() {
+    let mut d = Deal::new();
+    let action = format!("volumes/{}/action", d.volume);
+    let firmware = |kind: &str| json!({"os-set_image_metadata": {"metadata": {"hw_firmware_type": kind}}});
+    d.giver.ok(&mut d.w, Post, &action, firmware("uefi"));
+    let snapshot = d.copy("snapshot");
+    let offer = d.offer(true);
+    assert_eq!(d.accept(&offer), 202);
+
+    d.taker.ok(&mut d.w, Post, &action, firmware("bios"));
+    let copy = d.giver.volume(&mut d.w, json!({"snapshot_id": snapshot}));
+    let shown = d.giver.ok(&mut d.w, Get, &format!("volumes/{copy}"), Value::Null);
+    assert_eq!(shown["volume"]["volume_image_metadata"]["hw_firmware_type"], "uefi");
+}

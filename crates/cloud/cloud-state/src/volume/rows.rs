@@ -355,8 +355,24 @@ pub struct Snapshot {
     pub found_as: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_snapshot: Option<String>,
+    /// Once a transfer has left it behind. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_boot: Option<BootSettings>,
     pub created: Timestamp,
     pub updated: Option<Timestamp>,
+}
+
+/// How a server boots from a volume.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct BootSettings {
+    pub bootable: bool,
+    pub image_metadata: Metadata,
+}
+
+impl BootSettings {
+    pub fn of(volume: &Volume) -> BootSettings {
+        BootSettings { bootable: volume.bootable, image_metadata: volume.image_metadata.clone() }
+    }
 }
 
 /// A backup of a volume.
