@@ -68,6 +68,11 @@ mod tests {
     }
 
     #[test]
+    fn a_host_that_is_not_ascii_is_refused() {
+        assert!(Endpoint::parse("http://A\u{e9}/").is_err());
+    }
+
+    #[test]
     fn each_spelling_of_an_address_gives_that_address() {
         for host in ["127.1", "2130706433", "0x7f.0.0.1", "0177.0.0.1", "example.com@127.0.0.1"] {
             assert_eq!(Endpoint::parse(&format!("http://{host}/")).unwrap().host, "127.0.0.1", "{host}");
