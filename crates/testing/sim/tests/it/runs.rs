@@ -60,6 +60,13 @@ fn a_failed_host_costs_three_seconds() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
+fn a_host_that_has_just_booted_is_not_blamed_for_a_deaf_one() {
+    let outcome = guard(700_053, Options { outages: true, erasure: true, ..Options::default() });
+    assert_eq!(outcome.violation, None);
+}
+
+#[test]
 fn erasure_coded_pools_serve_through_faults() {
     // In the first, an OSD leads at another position while requests wait for it.
     for seed in testkit::seeds([1608]) {

@@ -206,7 +206,13 @@ impl<'a> Evidence<'a> {
             }
         }
 
-        let is_newcomer = |host: &IpAddr| self.edges.iter().any(|e| e.is_of_newcomer && e.from == *host);
+        // A newcomer's port is not at fault if a third host misses the same one.
+        let is_confirmed = |e: &Edge| {
+            self.edges.iter().any(|other| !other.is_of_newcomer && other.to == e.to && other.from != e.from)
+        };
+        let is_newcomer = |host: &IpAddr| {
+            self.edges.iter().any(|e| e.is_of_newcomer && e.from == *host && !is_confirmed(e))
+        };
         if ends.keys().any(is_newcomer) {
             ends.retain(|host, _| is_newcomer(host));
         }
