@@ -64,6 +64,10 @@ enum State {
     Closing,
     /// Its MDS is gone, and the next one has not asked for reconnects yet.
     Orphaned,
+    /// Its MDS went before it had answered the open. The next one may or may not know the session.
+    OrphanedUnopened,
+    /// The next MDS has the reconnect of such a session.
+    Reopening,
     /// It has ended. What became of the calls under way is unknown.
     Lost,
 }
@@ -149,14 +153,20 @@ impl Session {
         (self.map, self.is_removed) = (map.cloned(), map.is_none());
         let holder = map.and_then(|map| map.info_of_rank(0)).map(|info| info.global_id);
         if self.peer.is_some() && self.peer != holder {
-            self.disconnect(if self.state == State::Closing { State::Lost } else { State::Orphaned });
+            self.disconnect(match self.state {
+                State::Closing => State::Lost,
+                State::Opening | State::Reopening => State::OrphanedUnopened,
+                _ => State::Orphaned,
+            });
         }
         self.advance();
     }
 
     /// The connection has ended, or the MDS has forgotten it.
     pub fn handle_reset(&mut self) {
-        self.disconnect(State::Lost);
+        // No MDS has seen a call of a session that never opened, so a new one can take its place.
+        let is_unopened = matches!(self.state, State::OrphanedUnopened | State::Reopening);
+        self.disconnect(if is_unopened { State::Closed } else { State::Lost });
         self.advance();
     }
 
@@ -245,12 +255,13 @@ impl Session {
                 let metadata = self.metadata.clone();
                 self.send(&MClientSession { metadata, ..MClientSession::new(SessionOp::RequestOpen, 0) });
             }
-            (State::Orphaned, state::RECONNECT) => {
-                (self.state, self.peer) = (State::Open, Some(gid));
+            (State::Orphaned | State::OrphanedUnopened, state::RECONNECT) => {
+                self.state = if self.state == State::Orphaned { State::Open } else { State::Reopening };
+                self.peer = Some(gid);
                 self.effects.push(Effect::Connect(addrs));
                 self.send(&MClientReconnect::default());
             }
-            (State::Orphaned, state::REJOIN..) => self.handle_reset(),
+            (State::Orphaned | State::OrphanedUnopened, state::REJOIN..) => self.handle_reset(),
             (State::Open, state::ACTIVE) => self.send_calls(epoch),
             _ => {}
         }
@@ -323,12 +334,15 @@ impl Session {
 
     fn handle_session(&mut self, m: &MClientSession) {
         match m.op {
-            SessionOp::Open if self.state == State::Opening => self.state = State::Open,
+            SessionOp::Open if matches!(self.state, State::Opening | State::Reopening) => {
+                self.state = State::Open;
+            }
             SessionOp::Reject if !m.flags.contains(SessionFlags::BLOCKLISTED) => {
                 self.disconnect(State::Closed);
                 self.fail(Errno::EACCES, |_| true);
             }
-            SessionOp::Close | SessionOp::Reject => self.handle_reset(),
+            SessionOp::Reject => self.disconnect(State::Lost),
+            SessionOp::Close => self.handle_reset(),
             SessionOp::Stale => self.renew(),
             SessionOp::FlushMsg => self.send(&MClientSession::new(SessionOp::FlushMsgAck, m.seq)),
             _ => {}

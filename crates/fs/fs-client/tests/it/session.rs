@@ -124,6 +124,34 @@ fn a_session_that_missed_the_reconnect_is_lost() {
 }
 
 #[test]
+fn a_session_whose_mds_went_before_it_opened_goes_on_with_the_next() {
+    // What the next MDS answers to the reconnect, if that comes in time.
+    for answer in [Some(SessionOp::Open), Some(SessionOp::Close), None] {
+        let mut lab = Lab::new();
+        lab.rank_is(1, state::ACTIVE);
+        let tid = lab.mkdir();
+        lab.sent.clear();
+
+        if answer.is_some() {
+            lab.rank_is(2, state::RECONNECT);
+            assert_eq!(lab.take::<MClientReconnect>().len(), 1);
+        }
+        lab.rank_is(2, state::ACTIVE);
+        assert!(lab.take::<MClientRequest>().is_empty());
+        if let Some(answer) = answer {
+            lab.receive(&MClientSession::new(answer, 0), 0);
+        }
+        if answer != Some(SessionOp::Open) {
+            assert_eq!(lab.take::<MClientSession>()[0].op, SessionOp::RequestOpen);
+            lab.receive(&MClientSession::new(SessionOp::Open, 0), 0);
+        }
+
+        assert_eq!(lab.take::<MClientRequest>()[0].num_retry, 0);
+        lab.reply_safely(tid);
+    }
+}
+
+#[test]
 fn only_a_call_that_no_mds_has_seen_times_out() {
     let (mut lab, sent) = Lab::with_request();
     lab.rank_is(2, state::REPLAY);

@@ -62,12 +62,6 @@ impl Cluster {
         run.stdout
     }
 
-    /// Repeats a command while it answers EAGAIN.
-    pub fn wait_until_served(&self, line: &str) {
-        const EAGAIN: i32 = 11;
-        wait_until(line, || finish(&mut self.command(line)).code != Some(EAGAIN));
-    }
-
     #[track_caller]
     pub fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.run(line)).unwrap()

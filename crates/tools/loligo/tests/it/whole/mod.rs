@@ -72,9 +72,6 @@ fn what_each_service_has_acknowledged_survives_kill_9_of_all_daemons() {
     cluster.run("up --dir c");
 
     assert!(export(&cluster, "disks/first") == disk, "the image has changed");
-
-    // The manager's worker loses its first session if it has mounted while the map named the killed MDS.
-    cluster.wait_until_served("ceph fs subvolume ls cephfs");
     assert_eq!(cluster.json("ceph fs subvolume ls cephfs"), json!([{"name": "home"}]));
     assert!(bucket.get("first") == object, "the object has changed");
 
