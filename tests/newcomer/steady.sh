@@ -1,10 +1,23 @@
 #!/usr/bin/env bash
 # steady.sh [RUNS] [CI_RUNS]: beside a busy loop, the test command passes 20 times in a row, and CI's other tests 5 times.
+# The two series run side by side, so each is further load for the other.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 runs=${1:-20}
 ci_runs=${2:-5}
+
+# series NAME COUNT COMMAND...
+series() {
+  local name=$1 count=$2 run
+  shift 2
+
+  for ((run = 1; run <= count; run++)); do
+    echo "-- $name, run $run of $count"
+    "$@"
+  done
+  echo "-- $name passed $count times in a row"
+}
 
 cargo test --workspace --locked --no-run
 
@@ -12,12 +25,12 @@ while :; do :; done &
 busy=$!
 trap 'kill $busy' EXIT
 
-for ((run = 1; run <= runs; run++)); do
-  echo "-- the test command, run $run of $runs"
-  cargo test --workspace --locked --quiet
-done
+series "the test command" "$runs" cargo test --workspace --locked --quiet &
+tests=$!
+series "CI's other tests" "$ci_runs" cargo xtask test --except rust --except lint --except clippy &
+others=$!
 
-for ((run = 1; run <= ci_runs; run++)); do
-  echo "-- CI's other tests, run $run of $ci_runs"
-  cargo xtask test --except rust --except lint --except clippy
-done
+status=0
+wait "$tests" || status=$?
+wait "$others" || status=$?
+exit "$status"
