@@ -70,8 +70,21 @@ pub fn disk_copy(state: &State, volume: &str, host: &str) -> Option<DiskCopy> {
 /// Has the host of a volume's server report again, and define the domain anew before its next start.
 pub(crate) fn renew_desired_state(state: &mut State, volume: &str) -> Option<u64> {
     let mut s = server_of(state, volume)?.clone();
-    s.desired.number += u64::from(s.desired.number > 0);
+    let before = s.desired.number;
+    s.desired.number += u64::from(before > 0);
     let number = s.desired.number;
+
+    // The guest stays off, so the attempts of its other volumes still fit. Else two would restart each other.
+    for other in s.disks.iter().filter_map(|disk| disk.volume()) {
+        let Some(m) = state.volume.moves.get(other).cloned() else { continue };
+        let phase = match m.phase {
+            MovePhase::Quiescing(at) if at == before => MovePhase::Quiescing(number),
+            MovePhase::Copying(Some(at)) if at == before => MovePhase::Copying(Some(number)),
+            _ => continue,
+        };
+        state.volume.save(Move { phase, ..m });
+    }
+
     state.compute.save(s);
     Some(number)
 }

@@ -280,6 +280,35 @@ fn a_move_follows_its_server_through_each_action() {
 }
 
 #[test]
+fn two_volumes_of_a_stopped_server_move_at_once() {
+    let mut s = Scene::attached();
+    let first = s.volume.clone();
+    let body = json!({"volume": {"size": 2, "volume_type": "ceph"}});
+    let second = id_of(&s.w.ok(Post, &format!("{}/volumes", s.root), body));
+    s.volume = second.clone();
+    s.until("status", "available");
+    s.w.ok(Post, &s.attachments(), json!({"volumeAttachment": {"volumeId": second}}));
+    s.until("status", "in-use");
+    s.server_action(json!({"os-stop": null}));
+    settle(&mut s.w, &s.server, "SHUTOFF");
+
+    s.w.stalled = s.w.now + Duration::from_secs(30);
+    for volume in [&first, &second] {
+        s.volume = volume.clone();
+        assert_eq!(s.action(retype("fast")), 202);
+        s.until("migration_status", "migrating");
+    }
+
+    let images = |w: &World| w.state().unwrap().volume.moves.iter().map(|m| m.image.clone()).collect();
+    let attempts: Vec<String> = images(&s.w);
+    for volume in [&first, &second] {
+        s.volume = volume.clone();
+        s.until("migration_status", "success");
+        assert!(attempts.contains(&s.w.state().unwrap().volume.location(volume).unwrap().image));
+    }
+}
+
+#[test]
 fn a_server_that_starts_during_the_clouds_copy_loses_no_write() {
     let mut s = Scene::attached();
     s.server_action(json!({"os-stop": null}));
