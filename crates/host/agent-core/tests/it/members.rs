@@ -52,6 +52,8 @@ struct Process {
 struct Slot {
     /// None while the machine is no member.
     store: Option<MemoryStore>,
+    /// The id of the last store that has asked to join.
+    node: u64,
     process: Option<Process>,
     down_until: Duration,
     /// Its wall clock stands still in this time, and then jumps.
@@ -132,8 +134,15 @@ impl Members {
     /// A machine gets an empty store, and asks to join.
     pub fn join(&mut self, slot: usize) {
         self.kill(slot, Duration::ZERO);
-        self.slots[slot].store =
-            Some(MemoryStore::new(NodeId(self.rng.next_u64() | 1), Stored::new(), false));
+        let node = self.rng.next_u64() | 1;
+        self.slots[slot].node = node;
+        self.slots[slot].store = Some(MemoryStore::new(NodeId(node), Stored::new(), false));
+    }
+
+    /// The id of a machine's store that has not joined yet.
+    pub fn waiting_store(&self, slot: usize) -> Option<u64> {
+        let Slot { store, node, .. } = &self.slots[slot];
+        store.as_ref().filter(|store| store.applied == 0 && !store.is_retired).map(|_| *node)
     }
 
     /// The durable keys of a member.

@@ -82,7 +82,13 @@ fn same<T: PartialEq + Debug>(what: &str, is: T, expected: T) -> Result<(), Stri
 
 /// Refused while the machine is a member, or leaves.
 pub fn add_member(w: &mut World, slot: usize) {
-    if w.command(|own| Command::Add { member: members::record(slot), own }).is_some() {
+    if w.command(|own| Command::Add { member: members::record(slot), own }).is_none() {
+        return;
+    }
+
+    // A machine that waits since an earlier command keeps its store, which the record may name by now.
+    let is_retired = |node: u64| w.state().is_none_or(|state| state.members.is_retired(node));
+    if w.members.waiting_store(slot).is_none_or(is_retired) {
         w.members.join(slot);
     }
 }
@@ -772,7 +778,7 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 
 #[test]
 fn whatever_fails_in_the_end_the_desired_state_is_reached() {
-    let seeds = testkit::seeds([2, 783, 1003, 1191]);
+    let seeds = testkit::seeds([2, 783, 1003, 1191, 700_409]);
     let count = seeds.len();
 
     let mut outcomes = Outcomes::new();
