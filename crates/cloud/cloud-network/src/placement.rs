@@ -121,12 +121,13 @@ pub fn handle_withdrawals(state: &mut State, host: &str, numbers: &BTreeSet<u32>
     }
 }
 
-/// True for a host that is disabled, or is about to be fenced because it has lost the storage.
+/// True for a host that is disabled, or is about to be fenced though it may hear the cloud.
 fn is_avoided(state: &State, host: &str) -> bool {
     let all = &state.compute;
     let has_lost_storage = all.host_fault(host) == Some(HostFaultKind::NoStorage);
     all.hosts.get(host).is_some_and(|host| !host.enabled)
         || has_lost_storage && all.fences.get(host).is_some()
+        || all.is_fence_awaited(host)
 }
 
 /// The availability zone of a compute host.

@@ -196,6 +196,13 @@ fn is_worthwhile(state: &State, host: &str) -> bool {
         || evacuate::can_restart_any(state, host)
 }
 
+/// Withdraws the routers and balancers that another host can take. True until the host has confirmed all.
+fn withdraw_appliances(state: &mut State, host: &str) -> bool {
+    let [balancers, _] = cloud_network::drain_balancers(state, host);
+    let [routers, _] = cloud_network::drain_routers(state, host);
+    balancers + routers > 0
+}
+
 impl Check<'_> {
     fn recheck_in(&self, time: Duration) {
         if !time.is_zero() {
@@ -256,11 +263,26 @@ impl Check<'_> {
                 let is_back = is_heard && !host.forced_down && state.compute.host_fault(name).is_none();
                 self.recheck_in(fence::follow(state, fence, is_back, now));
             }
+            _ if self.delay_evacuation(state, host, is_suspect) => drop(state.compute.fences.remove(name)),
             _ if self.is_evacuation_overdue(&state.compute, host) => fence::request(state, host, now),
             _ if !is_suspect || !is_worthwhile(state, name) => drop(state.compute.fences.remove(name)),
             Some(fence) if fence.phase == Phase::Unreachable && has_failed => self.raise(state, fence),
             _ => fence::suspect(state, name, now),
         }
+    }
+
+    /// True while an evacuation's fence waits for the appliances of a host that may not have closed itself.
+    fn delay_evacuation(&self, state: &mut State, host: &Host, is_suspect: bool) -> bool {
+        let all = &state.compute;
+        let is_due = self.is_evacuation_overdue(all, host) || is_suspect && all.is_fence_awaited(&host.name);
+        let may_be_open = self.hosts.silence(self.now, &host.name) < self.options.timeout_at(state.level());
+        if !is_due || host.forced_down || !may_be_open || !withdraw_appliances(state, &host.name) {
+            return false;
+        }
+
+        evacuate::explain_wait(state, &host.name, "it still has routers or load balancers", self.now.into());
+        self.recheck_in(RECHECK);
+        true
     }
 
     /// Fences a host that has failed and was probed, unless something must come first.
@@ -277,12 +299,9 @@ impl Check<'_> {
         }
 
         // A host that hears the cloud does not close itself. So it must give up its appliances first.
-        if state.compute.host_fault(&fence.host) == Some(HostFaultKind::NoStorage) {
-            let [balancers, _] = cloud_network::drain_balancers(state, &fence.host);
-            let [routers, _] = cloud_network::drain_routers(state, &fence.host);
-            if balancers + routers > 0 {
-                return self.recheck_in(RECHECK);
-            }
+        let has_lost_storage = state.compute.host_fault(&fence.host) == Some(HostFaultKind::NoStorage);
+        if has_lost_storage && withdraw_appliances(state, &fence.host) {
+            return self.recheck_in(RECHECK);
         }
 
         fence::raise(state, Fence { restarts: true, ..fence }, now);

@@ -8,6 +8,7 @@ use crate::world::World;
 use cloud_core::HostFailure;
 use cloud_core::members::Command;
 use http_core::Method::{Delete, Get, Post, Put};
+use libvirt_core::FaultProfile;
 use libvirt_core::State::{Off, Running};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -313,4 +314,26 @@ fn a_router_whose_host_fails_during_a_drain_moves_with_the_fence() {
     w.power_cut(0);
     w.command(|_| Command::Drain { host: "node-0".into(), since: None }).unwrap();
     until(&mut w, |w| router_hosts(w).contains(&1));
+}
+
+#[test]
+fn a_host_that_is_back_gives_up_its_router_before_an_evacuation_fences_it() {
+    let (mut w, network) = site(14, 2);
+    let id = boot(&mut w, &network, "small");
+    add_router(&mut w);
+    w.kill_agent(0);
+    wait(&mut w, 70);
+
+    // The agent returns, and cannot destroy its copy.
+    assert_eq!(act(&mut w, &id, "79", json!({"evacuate": {}})).0, 200);
+    w.stalled = w.now + Duration::from_secs(5);
+    w.revive(0);
+    w.hosts[0].fake.set_fault_profile(FaultProfile { refused: 1000, ..FaultProfile::GOOD });
+    until(&mut w, |w| {
+        let state = w.state().unwrap();
+        let has_router = state.network.routers.iter().any(|router| router.host == "node-0");
+        assert!(!state.compute.is_fencing("node-0") || !has_router);
+        runs_on(&id, 1)(w)
+    });
+    assert_eq!(router_hosts(&w), [1]);
 }
