@@ -6,7 +6,8 @@ It cuts the power at four commands, not at all of them. A failure leaves the hos
 The long form needs the folder of the client library in CLIENT_LIB, the guests' disk in GUEST_DISK,
 and Debian's kernel in GUEST_KERNEL.
 `debian13` needs an apt repository in REPOSITORY.
-`released_cloud` needs the program of release 0.2 in RELEASED, and `soak` that of the last release in LAST_RELEASED.
+`released_cloud` needs the program of release 0.2 in RELEASED, and `soak` and `released_upgrade` that of the last
+release in LAST_RELEASED.
 """
 import importlib, json, os, re, subprocess, sys, time
 from pathlib import Path

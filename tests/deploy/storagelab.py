@@ -1,6 +1,9 @@
 """What the stories about storage share. `admin` is the host with the working folder."""
 
-from lab import until, write
+from lab import WORK, until, write
+
+from harness.process import Background
+from harness.storage_hosts import POOL, Writer
 
 THREE = ["ceph1", "ceph2", "ceph3"]
 APPLY = "loligo deploy apply cluster.toml"
@@ -29,6 +32,20 @@ def tree(admin):
 def store_data(admin):
     admin("""loligo ceph osd pool create data 32; loligo rbd pool init data; head -c 16M /dev/urandom >data
         loligo rbd import --no-progress --object-size 128K data data/data""")
+
+
+def start_steady_writer(admin):
+    """Stock's librados writes from outside the hosts, with the ceph.conf of `deploy`. The caller ends its process."""
+    admin(f"loligo ceph osd pool create {POOL} 32; loligo rbd pool init {POOL}")
+    folder = WORK / "steady"
+    folder.mkdir()
+    for name in ["ceph.conf", "ceph.client.admin.keyring"]:
+        write(folder / name, (admin.root / "root/my-cluster" / name).read_text())
+
+    flags = ["--keyring", folder / "ceph.client.admin.keyring"]
+    writer = Writer(Background(folder), "steady", "rados", *flags, env={"CEPH_CONF": str(folder / "ceph.conf")})
+    writer.goes_on()
+    return writer
 
 
 def check_data(admin):

@@ -92,6 +92,9 @@ fn lab(args: &mut Vec<String>) -> anyhow::Result<Command> {
 
         if is_selected(args, "soak") {
             packages::ensure(&["python3-cephfs", "libnfs13"])?;
+        }
+
+        if is_selected(args, "soak") || is_selected(args, "released_upgrade") {
             let release = releases::find("last")?.context("there is no release")?;
             script.env("LAST_RELEASED", build::released(&release.commit, build::Profile::Dev)?);
         }

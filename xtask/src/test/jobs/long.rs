@@ -10,11 +10,13 @@ use anyhow::Context;
 /// Long forms that hold a promised time, and so need an idle machine.
 const PROMISE_TIMES: [&str; 2] = ["balancers/traffic", "networks/filters"];
 
-fn scenario(&(name, seconds): &(&str, u32)) -> Job {
+fn scenario(&(name, seconds): &(&str, u32), last_release: &str) -> Job {
     let file = format!("tests/deploy/stories/{name}.py");
     let text = std::fs::read_to_string(util::root().join(&file)).unwrap_or_default();
     let mut job = Job::new(&format!("deploy/{name}"), PROGRAM, &format!("xtask deploy {name}"), seconds, 0.7);
-    if text.contains("RELEASED") {
+    if text.contains("LAST_RELEASED") {
+        job = job.after(&[&build_of(last_release)]);
+    } else if text.contains("RELEASED") {
         job = job.after(&[&build_of("0.2")]);
     }
 
@@ -139,7 +141,7 @@ pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
         newcomer("steady", "testing", "tests/newcomer/steady.sh", 5400).on_request(),
     ];
 
-    jobs.extend(SCENARIOS.iter().map(scenario));
+    jobs.extend(SCENARIOS.iter().map(|row| scenario(row, &last.number)));
     for row in SCRIPTS {
         jobs.extend(jobs_of(row)?);
     }

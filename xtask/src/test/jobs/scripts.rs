@@ -301,6 +301,7 @@ pub const SCENARIOS: &[(&str, u32)] = &[
     ("page_disks", 120),
     ("proxy", 90),
     ("released_cloud", 200),
+    ("released_upgrade", 140),
     ("rolling_upgrade", 160),
     ("s3", 80),
     ("tutorial", 240),
