@@ -37,6 +37,8 @@ class Call:
     traits: tuple[str, ...] = ()
     uses: tuple[str, ...] = (WORLD,)
     changes: tuple[str, ...] = ()
+    # Its success leaves nothing of the former state of `changes`, so two sides are in step there again.
+    overwrites: bool = False
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,7 @@
 """Compares our transcript with those of the oracles.
 
 Our outcome must be that of an oracle. Each fact must then have the value that one such oracle gives it, where being
-absent counts as a value.
+absent counts as a value. So a difference is proved only if each oracle that has the call is still in step with us.
 """
 
 import re
@@ -63,19 +63,28 @@ def judge(
         assert answer is not None, f"loligo must be sent every call: {call}"
 
         witnesses = {}
+        is_conclusive = True
         for oracle, transcript in oracles.items():
             theirs = transcript[index]
             is_in_step = not _overlap(call.uses, parted[oracle])
             if theirs is not None and is_in_step:
                 witnesses[oracle] = theirs
+            elif theirs is not None:
+                is_conclusive = False
 
             has_changed = theirs is not None and theirs.is_success
             if has_changed != answer.is_success or (has_changed and not is_in_step):
                 parted[oracle].update(call.changes)
+            elif has_changed and call.overwrites:
+                parted[oracle] = {scope for scope in parted[oracle] if not scope.startswith(call.changes)}
 
-        if witnesses:
+        if not witnesses:
+            continue
+
+        differences = list(_compare(index, call, answer, witnesses, is_harmless_extra))
+        if is_conclusive or not differences:
             verdict.compared.append(index)
-            verdict.differences += _compare(index, call, answer, witnesses, is_harmless_extra)
+            verdict.differences += differences
 
     return verdict
 
