@@ -1,15 +1,18 @@
 """Hosts fail in the layout that the manual recommends: each has a monitor, OSDs, a cloud node and guests.
 
 One guest appends numbered blocks to a volume, and follows the failures from host to host. A second one only writes.
+A client outside the hosts measures for how long the storage stands still.
 """
 
 import re
 import time
 from collections.abc import Callable
+from http.client import HTTPException
 from typing import Any
 
 from cloudlab import SHARED_ADDRESS, Cloud, Guest
 from lab import Host, Lab, boot, until
+from storagelab import start_steady_writer
 
 BLOCK = 512
 # Each block has its boot's id. The console gets the number of each that is flushed.
@@ -35,14 +38,17 @@ def mend(host: Host) -> None:
 
 def signal_daemons(host: Host, name: str) -> None:
     """All daemons and guests. The kernel goes on answering."""
-    host(f"systemctl kill --signal={name} 'ceph-*@*' loligo-cloud loligo-agent libvirtd")
     host(f"kill -{name} $(awk 1 /run/libvirt/qemu/instance-*.pid)")
+    host(f"systemctl kill --signal={name} 'ceph-*@*' loligo-cloud loligo-agent libvirtd")
 
 
 class Site:
     def __init__(self, lab: Lab) -> None:
         self.cloud = Cloud(lab, is_converged=True, osds=("sdb", "sdc"))
         self.cloud.await_identities()
+        # The lab's disks and processors are small and shared, which is not the cluster's doing.
+        self.cloud.admin("for code in MON_DISK_LOW MON_SLOW OSD_SLOW_DISK; do loligo ceph health mute $code --sticky; done")
+        self.client = start_steady_writer(self.cloud.admin)
         self.hosts: list[Host] = list(self.cloud.hosts.values())
 
         leader = self.leader()
@@ -85,8 +91,8 @@ class Site:
     def runs_elsewhere(self, failed: Host) -> bool:
         # No cloud node may answer for a while.
         try:
-            server: dict[str, Any] = self.writer.show()
-        except (OSError, AssertionError):
+            server: dict[str, Any] = self.cloud.api("GET", self.writer.path, timeout=1)["server"]
+        except (OSError, HTTPException, AssertionError):
             return False
         return server["OS-EXT-SRV-ATTR:host"] != failed.name and server["status"] == "ACTIVE"
 
@@ -96,7 +102,17 @@ class Site:
 
         until("the fence is lifted", has_no_fence, RETURN_SECONDS)
         self.cloud.await_agents()
-        until("all PGs are clean", lambda: self.cloud.admin.holds("ceph health | grep HEALTH_OK"), RETURN_SECONDS)
+        until("all PGs are clean", lambda: self.cloud.admin.holds("loligo ceph health | grep HEALTH_OK"), RETURN_SECONDS)
+
+    def report(self, what: str, began: float, servers: str) -> None:
+        self.client.goes_on()
+        print(f"  {what}: writes stand for {self.client.longest_stall(began):.1f} s; {servers}", flush=True)
+
+    def write_on(self, flushed: int) -> None:
+        """The guest has booted anew, and has all blocks that were flushed."""
+        self.writer.await_ssh()
+        self.start_writer()
+        assert len(self.boots) >= flushed, f"{flushed} blocks were flushed, and {len(self.boots)} are there"
 
     def fail_over(self, what: str, fail: Callable[[Host], None], repair: Callable[[Host], None]) -> None:
         """The writer's host fails and returns. No flushed block is lost, and the old guest writes no more."""
@@ -104,12 +120,11 @@ class Site:
         flushed = self.flushed(failed)
         began = time.monotonic()
         fail(failed)
+        if failed.process:
+            flushed = self.flushed(failed)
         until("the server runs elsewhere", lambda: self.runs_elsewhere(failed))
-        print(f"  {what}: ACTIVE elsewhere after {time.monotonic() - began:.1f} s", flush=True)
-
-        self.writer.await_ssh()
-        self.start_writer()
-        assert len(self.boots) >= flushed, f"{flushed} blocks were flushed, and {len(self.boots)} are there"
+        self.report(what, began, f"ACTIVE elsewhere after {time.monotonic() - began:.1f} s")
+        self.write_on(flushed)
 
         repair(failed)
         self.await_health()
@@ -138,9 +153,12 @@ def two_hosts_lose_each_other(site: Site) -> None:
     guests = [site.writer, site.bystander]
     before = [guest.copies() for guest in guests]
 
+    began = time.monotonic()
     for end in ["saddr", "daddr"]:
         drop(one, f"ip {end} {two.address}")
+    site.client.goes_on(1000)
     site.await_a_write()
+    site.report("two hosts lose each other", began, "no server moves")
 
     mend(one)
     site.await_health()
@@ -149,6 +167,7 @@ def two_hosts_lose_each_other(site: Site) -> None:
 
 def a_host_boots_late(site: Site) -> None:
     late = site.writer.host()
+    flushed = site.flushed(late)
     for host in site.hosts:
         cut_power(host)
     boot(*(host for host in site.hosts if host is not late))
@@ -156,9 +175,20 @@ def a_host_boots_late(site: Site) -> None:
     # Four times the timeout. A fence would have moved the server by then.
     time.sleep(60)
     boot(late)
-    site.writer.await_ssh()
+    site.write_on(flushed)
     assert site.writer.host() is late
-    site.start_writer()
+
+
+def a_guest_is_killed(site: Site) -> None:
+    host = site.writer.host()
+    pid = site.writer.copies()[host.name]
+    began = time.monotonic()
+    host(f"kill -KILL {pid}")
+    flushed = site.flushed(host)
+
+    until("the guest has a new QEMU", lambda: site.writer.copies().get(host.name, pid) != pid)
+    site.report("a guest's QEMU is killed", began, f"it starts again after {time.monotonic() - began:.1f} s")
+    site.write_on(flushed)
 
 
 def story(lab: Lab) -> None:
@@ -168,3 +198,6 @@ def story(lab: Lab) -> None:
     site.fail_over("a host without the storage", lose_storage, mend)
     two_hosts_lose_each_other(site)
     a_host_boots_late(site)
+    # The last one, since health tells of a crash for an hour.
+    a_guest_is_killed(site)
+    site.client.background.stop_all()
