@@ -431,15 +431,42 @@ def test_vanished_rules_come_back(lab, traffic):
     traffic.assert_undone(f"delete rule bridge labh1 {to_server} handle {handle}")
 
 
-def test_vanished_rules_come_back_after_the_guard_has_died(traffic):
-    def is_guard(pid):
+def guard_processes(word):
+    def has_word(pid):
         with contextlib.suppress(OSError):
-            return Path(f"/proc/{pid}/cmdline").read_text().endswith("nft\0-i\0")
+            return word in Path(f"/proc/{pid}/cmdline").read_text().split("\0")
 
-    [guard] = filter(is_guard, processes_in("h1"))
-    process.kill(guard)
+    return list(filter(has_word, processes_in("h1")))
+
+
+@pytest.mark.parametrize("word", ["-i", "loligo-guard"], ids=["nft", "keeper"])
+def test_vanished_rules_come_back_after_the_guard_has_died(traffic, word):
+    wait_for("the guards of former agents to go", guard_tables, 2)
+    [nft] = guard_processes("-i")
+    [victim] = guard_processes(word)
+    process.kill(victim)
+
+    wait_until("the guard to end", lambda: not process.is_running(nft))
     wait_for("a new guard's tables", guard_tables, 2)
     traffic.assert_undone("flush ruleset")
+
+
+def test_a_flush_opens_nothing_while_the_agent_is_down(lab, traffic):
+    wait_until("the saved copy", lambda: list(lab.folder.glob("h1/*.nft")))
+    wait_for("the guards of former agents to go", guard_tables, 2)
+    [former] = guard_processes("-i")
+    traffic.promised_seconds = None
+
+    lab.kill("h1")
+    try:
+        traffic.assert_undone("flush ruleset")
+        traffic.assert_undone("delete table bridge labh1")
+    finally:
+        lab.start("h1")
+
+    wait_until("the former guard to give way", lambda: not process.is_running(former))
+    wait_for("the new guard's tables", guard_tables, 2)
+    assert traffic.take_leaked() == 0
 
 
 def test_the_saved_rules_serve_without_an_agent_and_without_the_cloud(lab, traffic, request):
@@ -450,7 +477,8 @@ def test_the_saved_rules_serve_without_an_agent_and_without_the_cloud(lab, traff
 
     lab.kill("h1")
     try:
-        # The host's own firewall includes the copy.
+        # The guard is gone too, and the host's own firewall includes the copy.
+        process.kill(*guard_processes("-i"))
         wait_for("the guard's tables to go", guard_tables, 0)
         Path("nftables.conf").write_text(f'flush ruleset\ninclude "{lab.folder}/h1/*.nft"\n')
         sh("h1", "nft -f nftables.conf")

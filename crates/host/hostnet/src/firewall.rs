@@ -4,7 +4,7 @@
 //! stop. So a thread follows the kernel's notifications, and loads the tables again after any change that
 //! another program makes to them. Meanwhile the [`Guard`] closes the guests.
 
-use crate::guard::Guard;
+use crate::guard::{Guard, GuardSpec};
 use crate::netfilter::{self, DATAGRAM};
 use crate::program::{Failure, run};
 use crate::saved::Saved;
@@ -192,9 +192,11 @@ impl Firewall {
         let failed = |source| Failure::Program { program: "nft", source };
         let tag = self.tag.clone();
         let bridge = watch.nat_bridge.as_ref();
-        // With our pid, because the tables of an earlier process may still be on their way out.
-        let guard = guard::guard(&format!("{tag}-guard{}", std::process::id()), bridge);
-        self.guard = Some(Guard::start(guard).map_err(failed)?);
+        // With our pid, because the guard of an earlier process stays until ours is in force.
+        let table = format!("{tag}-guard{}", std::process::id());
+        let text = guard::guard(&table, bridge);
+        let spec = GuardSpec { table, text, tag: tag.clone(), saved: watch.file.clone() };
+        self.guard = Some(Guard::start(spec).map_err(failed)?);
         let socket = netfilter::subscribe().map_err(failed)?;
 
         let mut loaded = lock(&self.loaded);
