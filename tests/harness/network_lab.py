@@ -138,14 +138,14 @@ def plug(host: str, number: int) -> None:
 class Lab:
     """The cloud is in the namespace `wire`. Host N is `hN`: 192.0.2.N, and 198.51.100.N for its tunnels."""
 
-    def __init__(self, folder: str | Path, program: Word = LOLIGO) -> None:
+    def __init__(self, folder: str | Path, program: Word = LOLIGO, options: str = "") -> None:
         self.folder = Path(folder)
         self.program = program
         self.agents: dict[str, subprocess.Popen[bytes]] = {}
         self.commands: dict[str, list[Word]] = {}
 
         (self.folder / "cloud").mkdir(mode=0o700)
-        (self.folder / "cloud/cloud.conf").write_text("[identity]\npassword_hash_rounds = 4\n")
+        (self.folder / "cloud/cloud.conf").write_text(f"[identity]\npassword_hash_rounds = 4\n{options}")
         self.start_cloud()
 
     def start_cloud(self) -> None:

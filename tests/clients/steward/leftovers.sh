@@ -9,6 +9,8 @@
 
 own_cluster --osds 1 --osd-size 8G
 mkdir -m 700 "$OWN/cloud" && printf '[identity]\npassword_hash_rounds = 4\n' >"$OWN/cloud/cloud.conf"
+# Its administrator works in another project than `admin`.
+printf '[oslo_policy]\nenforce_new_defaults = false\n' >>"$OWN/cloud/cloud.conf"
 "$LOLIGO" up --dir "$OWN" --cloud --fake-hypervisor --steward >/dev/null
 /usr/bin/python3 "$HERE/leftovers.py"
 say ok

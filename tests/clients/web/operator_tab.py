@@ -359,7 +359,7 @@ def others_are_refused():
         for path in pages:
             for body in None, form:
                 same((name, path, client.ask(f"/dashboard/{path}", body)[0]), (name, path, 403))
-    assert "operator:change-cluster" in client.ask("/dashboard/manage/pool", form)[1]
+    assert "This page is for administrators" in client.ask("/dashboard/manage/pool", form)[1]
     assert "theirs" not in loligo("ceph", "osd", "pool", "ls")
 
 

@@ -35,6 +35,8 @@ def take_snapshot(user, volume):
 def admin(module_cluster):
     module_cluster.up("--osds 1 --osd-size 8G")
     module_cluster.configure_cloud("[identity]\npassword_hash_rounds = 4")
+    # One test needs an administrator in a member's project.
+    module_cluster.configure_cloud("[oslo_policy]\nenforce_new_defaults = false")
     module_cluster.up("--cloud --fake-hypervisor --fake-vcpus 16 --fake-memory 16G --steward")
 
     admin = User.administrator(module_cluster.dir)

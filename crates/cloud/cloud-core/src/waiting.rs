@@ -1,6 +1,8 @@
 //! [`InFlightRequest`]: a request in the machine's hands. [`Checks`]: those that wait for work on a password.
 
+use cloud_state::identity::client_of;
 use cloud_state::{Work, WorkResult};
+use core::net::IpAddr;
 use http_core::Request;
 use replica::{SessionId, Waits};
 use std::cell::Cell;
@@ -49,13 +51,19 @@ impl Waits for InFlightRequest {
     }
 }
 
-/// Requests that wait for one user's password at most. Guessing costs no more of the processors
-/// than this.
+/// Requests that wait behind one piece of an owner's work.
 const OF_ONE_MAX: usize = 32;
 /// Requests that wait for any password.
 const ALL_MAX: usize = 200;
 /// Logins that wait for one LDAP directory. They do not count above, so one that hangs hinders nobody else.
 const OF_DIRECTORY_MAX: usize = 64;
+/// When one of the last two is reached, as many again are taken from addresses with fewer requests than this.
+const RESERVE_OF_CLIENT: usize = 4;
+/// The passwords of one address that the workers have. They take work in order, so the login of another
+/// address waits for no more of them.
+const HASHES_OF_CLIENT_MAX: usize = 8;
+
+type Client = Option<IpAddr>;
 
 /// The user whose work is done one piece at a time, so that nobody keeps the workers from others' logins.
 fn owner(work: &Work) -> Option<String> {
@@ -72,27 +80,44 @@ fn owner(work: &Work) -> Option<String> {
     }
 }
 
-/// See the module's documentation. One password of a user is compared at a time: when it was the right one,
-/// the others that wait need no work any more.
+/// See the module's documentation. One password of a user and address is compared at a time: when it was the
+/// right one, the others that wait need no work any more.
 #[derive(Debug, Default)]
 pub struct Checks {
     next: u64,
     working: BTreeMap<u64, (InFlightRequest, Work)>,
     behind: BTreeMap<String, Vec<InFlightRequest>>,
+    /// Those whose address has all the hashes that it may have.
+    held: BTreeMap<Client, Vec<InFlightRequest>>,
     count: usize,
 }
 
 impl Checks {
-    fn has_room_for(&self, work: &Work) -> bool {
+    fn requests_of(&self, client: Client) -> usize {
+        let working = self.working.values().map(|(in_flight, _)| in_flight);
+        let all = working.chain(self.behind.values().flatten());
+        let held = self.held.get(&client).map_or(0, Vec::len);
+        held + all.filter(|in_flight| client_of(&in_flight.request) == client).count()
+    }
+
+    fn hashes_of(&self, client: Client) -> usize {
+        let checks = self.working.values().filter(|(_, work)| matches!(work, Work::Check { .. }));
+        checks.filter(|(in_flight, _)| client_of(&in_flight.request) == client).count()
+    }
+
+    fn has_room_for(&self, work: &Work, client: Client) -> bool {
         let domains = self.working.values().filter_map(|(_, work)| match work {
             Work::Ldap(login) => Some(&login.domain),
             _ => None,
         });
 
-        match work {
-            Work::Ldap(login) => domains.filter(|domain| **domain == login.domain).count() < OF_DIRECTORY_MAX,
-            _ => self.count - domains.count() < ALL_MAX,
-        }
+        let (count, max) = match work {
+            Work::Ldap(login) => {
+                (domains.filter(|domain| **domain == login.domain).count(), OF_DIRECTORY_MAX)
+            }
+            _ => (self.count - domains.count(), ALL_MAX),
+        };
+        count < max || count < 2 * max && self.requests_of(client) < RESERVE_OF_CLIENT
     }
 
     /// Takes a request that needs this work. Gives the work's number, if it has to begin now; gives the
@@ -102,22 +127,28 @@ impl Checks {
         in_flight: InFlightRequest,
         work: &Work,
     ) -> Result<Option<u64>, Box<InFlightRequest>> {
-        if !self.has_room_for(work) {
+        let client = client_of(&in_flight.request);
+        if !self.has_room_for(work, client) {
             return Err(Box::new(in_flight));
         }
 
-        if let Some(who) = owner(work) {
-            if let Some(others) = self.behind.get_mut(&who) {
-                if others.len() >= OF_ONE_MAX {
-                    return Err(Box::new(in_flight));
-                }
-                others.push(in_flight);
-                self.count += 1;
-                return Ok(None);
+        let owner = owner(work);
+        if let Some(others) = owner.as_ref().and_then(|owner| self.behind.get_mut(owner)) {
+            if others.len() >= OF_ONE_MAX {
+                return Err(Box::new(in_flight));
             }
-            self.behind.insert(who, Vec::new());
+            others.push(in_flight);
+            self.count += 1;
+            return Ok(None);
         }
 
+        if matches!(work, Work::Check { .. }) && self.hashes_of(client) >= HASHES_OF_CLIENT_MAX {
+            self.held.entry(client).or_default().push(in_flight);
+            self.count += 1;
+            return Ok(None);
+        }
+
+        self.behind.extend(owner.map(|owner| (owner, Vec::new())));
         self.next += 1;
         self.count += 1;
         self.working.insert(self.next, (in_flight, work.clone()));
@@ -129,7 +160,11 @@ impl Checks {
         let (mut in_flight, work) = self.working.remove(&number)?;
         in_flight.done.push((work.clone(), done));
 
+        let client = client_of(&in_flight.request);
         let mut all = vec![in_flight];
+        if matches!(work, Work::Check { .. }) {
+            all.append(&mut self.held.remove(&client).unwrap_or_default());
+        }
         if let Some(who) = owner(&work) {
             all.append(&mut self.behind.remove(&who).unwrap_or_default());
         }
@@ -174,6 +209,28 @@ mod tests {
         c.done(2, WorkResult::Check(false)).unwrap();
         c.done(35, WorkResult::Check(false));
         assert!(c.count <= 1);
+    }
+
+    #[test]
+    fn a_flood_of_names_holds_up_only_its_own_address() {
+        let from = |address: &str, n: u64| {
+            let mut in_flight = new_request(n);
+            in_flight.request.headers.push((http_core::CLIENT_HEADER.into(), address.into()));
+            in_flight
+        };
+
+        let mut checks = Checks::default();
+        let mut begun = Vec::new();
+        for n in 0..ALL_MAX as u64 {
+            begun.extend(checks.add(from(&format!("2001:db8::{n}"), n), &check(&n.to_string())).unwrap());
+        }
+        assert_eq!(begun.len(), HASHES_OF_CLIENT_MAX);
+        assert!(checks.add(from("2001:db8::ffff", 900), &check("more")).is_err());
+        assert!(matches!(checks.add(from("192.0.2.1", 901), &check("ann")), Ok(Some(_))));
+
+        let (_, freed) = checks.done(begun[0], WorkResult::Check(false)).unwrap();
+        assert_eq!(freed.len(), 1 + ALL_MAX - HASHES_OF_CLIENT_MAX, "those that were held go on");
+        assert_eq!(checks.count, HASHES_OF_CLIENT_MAX);
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! - `routes`: paths with their rules. `policy`: the rules. `bootstrap`: the records of a new cloud.
 //! - `login`, `tokens`: from a password to a token. `passwords` checks and sets them.
 //! - `factors`, `enroll`: TOTP. `openid`: single sign-on. `federated_users`: whom that logs in.
+//! - `leavers`: the end of such a user's access.
 //! - `directory`: logins by LDAP. `mirror`: how users and groups follow such a directory.
 //! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
 //!   each kind of resource. `lists`: their filters and pages.
@@ -21,6 +22,7 @@ pub mod factors;
 mod federated_users;
 mod grants;
 mod groups;
+pub mod leavers;
 mod limits;
 mod lists;
 mod login;

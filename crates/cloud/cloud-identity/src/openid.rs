@@ -1,6 +1,7 @@
 //! Single sign-on by OpenID Connect: the routes, and the checks of the provider's tokens.
 
 use crate::federated_users::{self, OPENID, texts};
+use crate::leavers;
 use crate::login::{Proven, issue};
 use cloud_api::identity::TokenResponse;
 use cloud_api::identity::logins::{BeginSignOn, FinishSignOn, SignOnProvider, SignOnRequest};
@@ -52,6 +53,8 @@ pub fn is_access_token(provider: &Provider, token: &Value) -> bool {
 
 fn log_in(ctx: &Ctx<'_>, state: &mut State, answer: &Value) -> Result<Created<TokenResponse>, Halt> {
     let user = federated_users::follow(provider(ctx)?, &mut state.identity, answer)?;
+    leavers::renew(state, &user, ctx.now);
+
     let (token, text) = issue(ctx, state, Proven::by(user, OPENID), Scope::None, None)?;
     Ok(Created::new(TokenResponse { token }).with("x-subject-token", text))
 }

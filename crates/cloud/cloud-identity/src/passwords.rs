@@ -1,6 +1,6 @@
 //! Passwords in requests: whether one is right, and the rules for a new one.
 
-use cloud_state::identity::{PasswordState, User, micros};
+use cloud_state::identity::{Logins, PasswordState, User, client_of, micros};
 use cloud_state::{Ctx, Halt, LocalState, Options, Password, State, Timestamp, Work, WorkResult};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -27,7 +27,9 @@ pub fn is_right(
     // (Compared already: then what it was compared with counts, even if this was one wrong password too
     // many.)
     let compared = ctx.done.iter().find_map(|(work, done)| match work {
-        Work::Check { who: w, password: p, hash } if w == who && p == password => Some((hash, done)),
+        Work::Check { who: key, password: p, hash } if Logins::is_key_of(key, who) && p == password => {
+            Some((hash, done))
+        }
         _ => None,
     });
     if let Some((compared, done)) = compared {
@@ -35,16 +37,19 @@ pub fn is_right(
     }
 
     let is_exempt = user.is_some_and(|user| user.has_option("ignore_lockout_failure_attempts"));
+    let can_be_locked = !is_exempt && options.passwords.lockout_failure_attempts.is_some();
+    let key = logins.key(who, client_of(ctx.request), can_be_locked);
+
     let lifted = user.and_then(|user| user.password_state.unlocked);
-    let hash = hash.filter(|_| is_exempt || !logins.is_locked(&options.passwords, ctx.now, who, lifted));
+    let hash = hash.filter(|_| is_exempt || !logins.is_locked(&options.passwords, ctx.now, &key, lifted));
     if let Some(hash) = hash
-        && logins.is_known(who, password, hash)
+        && logins.is_known(&key, password, hash)
     {
         return Ok(true);
     }
 
     let hash = hash.map_or_else(|| nobodys(options), str::to_owned);
-    Err(Halt::Work(Work::Check { who: who.to_owned(), password: password.clone(), hash }))
+    Err(Halt::Work(Work::Check { who: key, password: password.clone(), hash }))
 }
 
 /// The hash of a new password.
@@ -120,6 +125,8 @@ pub fn set(ctx: &Ctx<'_>, state: &State, user: &mut User, password: &str, by: Se
         chosen: (by == SetBy::User && rules.minimum_password_age > 0).then(|| ctx.now.into()),
         former: former.take(rules.unique_last_password_count.saturating_sub(1)).cloned().collect(),
         unlocked: user.password_state.unlocked,
+        // A user with a password does not depend on the identity provider.
+        authorization: None,
     };
 
     if !user.password_state.is_empty() {

@@ -68,7 +68,7 @@ pub fn view(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: bool) -
             out.is_domain = Some(false);
 
             let roles = &ctx.local.options.roles;
-            out.is_admin_project = roles.are_scoped.then(|| roles.is_admin_project(all, caller));
+            out.is_admin_project = roles.confines_admin(all).then(|| roles.is_admin_project(all, id));
         }
     }
 

@@ -367,7 +367,16 @@ pub fn assignment(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 
     let role = need(&all.roles, "role", r.at("role").str("id"))?.id.clone();
     let inherited = scope.nonempty("OS-INHERIT:inherited_to").is_some();
-    all.assignments.put(Assignment { actor, target, role, inherited });
+    let grant = Assignment { actor, target, role, inherited };
+
+    let roles = &import.ctx.local.options.roles;
+    let is_confined = roles.confines_admin(all) && roles.is_confinable(all, &grant);
+    all.assignments.put(grant);
+    if is_confined {
+        import.note(
+            "Here the role admin rules the cloud only in the administrators' project, or for the system.",
+        );
+    }
     Ok(())
 }
 

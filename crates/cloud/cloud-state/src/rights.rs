@@ -1,19 +1,20 @@
 //! Rights: rules, and the callers that they allow something. A service has one table of [`Rule`]s; everything
 //! is refused unless a rule allows it.
 //!
-//! The rules are those of stock's Zed as it comes, where the older rules still count beside the newer ones
-//! (`enforce_new_defaults` is off): whoever has the role `admin` anywhere is an administrator everywhere.
-//! [`RoleOptions`] can confine that role.
+//! The rules are those of stock's Zed as it comes, where whoever has the role `admin` anywhere is an
+//! administrator everywhere. [`RoleOptions`] confines that role, by default in a cloud that release 0.6 or a
+//! later one has made.
 
-use crate::identity::{Caller, Scope, Tables};
+use crate::identity::{Actor, Assignment, AssignmentTarget, Caller, RolesBy, Scope, Tables};
 use http_core::query::parse_bool;
 
 /// The options of scoped roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleOptions {
     /// `[oslo_policy] enforce_new_defaults`: the role `admin` rules the cloud only in a token for the system
-    /// or for the administrators' project, and the services ask for `reader` or `member`.
-    pub are_scoped: bool,
+    /// or for the administrators' project, and the services ask for `reader` or `member`. Without the option
+    /// only the first holds, and only in a cloud with strict defaults.
+    pub are_scoped: Option<bool>,
     /// `[resource] admin_project_name`.
     pub admin_project: String,
     /// `[resource] admin_project_domain_name`.
@@ -22,7 +23,7 @@ pub struct RoleOptions {
 
 impl Default for RoleOptions {
     fn default() -> RoleOptions {
-        RoleOptions { are_scoped: false, admin_project: "admin".into(), admin_domain: "Default".into() }
+        RoleOptions { are_scoped: None, admin_project: "admin".into(), admin_domain: "Default".into() }
     }
 }
 
@@ -31,7 +32,7 @@ impl RoleOptions {
     pub fn set(&mut self, section: &str, key: &str, value: &str) -> Result<(), String> {
         match (section, key) {
             ("oslo_policy", "enforce_new_defaults") => {
-                self.are_scoped = parse_bool(value).ok_or("expected true or false")?;
+                self.are_scoped = Some(parse_bool(value).ok_or("expected true or false")?);
             }
             ("resource", "admin_project_name") => value.clone_into(&mut self.admin_project),
             ("resource", "admin_project_domain_name") => value.clone_into(&mut self.admin_domain),
@@ -41,21 +42,58 @@ impl RoleOptions {
         Ok(())
     }
 
-    /// True for a token of the administrators' project.
-    pub fn is_admin_project(&self, all: &Tables, caller: &Caller) -> bool {
-        let name = |id: Option<&str>| all.projects.get(id?).map(|project| &project.name);
-        name(caller.project()) == Some(&self.admin_project)
-            && name(caller.scope_domain.as_deref()) == Some(&self.admin_domain)
+    /// True if the role `admin` of an ordinary project rules only that project.
+    pub fn confines_admin(&self, all: &Tables) -> bool {
+        self.are_scoped.unwrap_or_else(|| all.has_strict_defaults())
+    }
+
+    /// True for the id of the administrators' project.
+    pub fn is_admin_project(&self, all: &Tables, id: &str) -> bool {
+        let project = all.projects.get(id).filter(|project| project.name == self.admin_project);
+        let domain = project.and_then(|project| all.projects.get(project.domain.as_deref()?));
+        domain.is_some_and(|domain| domain.name == self.admin_domain)
+    }
+
+    /// True for a grant of `admin` that rules the cloud only where that role is not confined.
+    pub fn is_confinable(&self, all: &Tables, grant: &Assignment) -> bool {
+        let is_admin = all.roles.get(&grant.role).is_some_and(|role| role.name == "admin");
+        let is_elsewhere = || match &grant.target {
+            AssignmentTarget::System => false,
+            AssignmentTarget::Domain(_) => true,
+            AssignmentTarget::Project(id) => grant.inherited || !self.is_admin_project(all, id),
+        };
+        is_admin && is_elsewhere()
+    }
+
+    /// How many grants in ordinary projects and domains make administrators of the cloud, although the
+    /// operator has not chosen that.
+    pub fn unconfined_grants(&self, all: &Tables) -> usize {
+        if self.are_scoped.is_some() || all.has_strict_defaults() {
+            return 0;
+        }
+
+        let rules_anyway = |actor: &Actor| matches!(actor, Actor::User(user) if is_system_admin(all, user));
+        let grants = all.assignments.iter().filter(|grant| self.is_confinable(all, grant));
+        grants.filter(|grant| !rules_anyway(&grant.actor)).count()
+    }
+
+    /// True if `admin` in this token may rule the cloud.
+    fn has_cloud_scope(&self, all: &Tables, caller: &Caller) -> bool {
+        match &caller.token.scope {
+            Scope::System => true,
+            Scope::Project(id) => self.is_admin_project(all, id),
+            // Heat manages its users by such a token. No credential or trust gives one, so its holder could
+            // exchange it for a token of the system anyway.
+            Scope::Domain(_) => is_system_admin(all, &caller.token.user),
+            Scope::None => false,
+        }
     }
 
     /// Makes the `admin` of any other project or domain a member there. All rules and handlers ask
     /// [`Caller::has`], so none of them needs to know this option.
     pub fn confine(&self, all: &Tables, mut caller: Caller) -> Caller {
-        if self.are_scoped
-            && caller.token.scope != Scope::System
-            && !self.is_admin_project(all, &caller)
-            && caller.role_names.remove("admin")
-        {
+        if caller.has("admin") && self.confines_admin(all) && !self.has_cloud_scope(all, &caller) {
+            caller.role_names.remove("admin");
             caller.role_names.extend(["member".to_owned(), "reader".to_owned()]);
         }
 
@@ -68,8 +106,13 @@ impl RoleOptions {
             return true;
         }
 
-        if only_reads(caller) { is_change } else { self.are_scoped && !may_change(caller) }
+        if only_reads(caller) { is_change } else { self.are_scoped == Some(true) && !may_change(caller) }
     }
+}
+
+fn is_system_admin(all: &Tables, user: &str) -> bool {
+    let roles = all.roles_at(user, &AssignmentTarget::System);
+    all.roles.by(RolesBy::Name(None, "admin")).any(|admin| roles.contains(&admin.id))
 }
 
 /// The resources that a request is about, as far as rights go.

@@ -61,7 +61,7 @@ pub enum Work {
     },
     /// Compare a password with a hash.
     Check {
-        /// Whose it is. One is compared at a time for each.
+        /// Whose it is, as a [`crate::identity::Logins::key`]. One is compared at a time for each.
         who: String,
         password: Password,
         hash: String,

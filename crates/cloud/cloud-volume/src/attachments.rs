@@ -102,6 +102,7 @@ pub fn is_service(ctx: &Ctx<'_>, state: &State) -> bool {
     let token = ctx.request.header("x-service-token");
     let token = token.and_then(|t| Token::open(&state.identity.keys, t));
     let caller = token.and_then(|t| state.identity.caller(&t, ctx.now));
+    let caller = caller.map(|caller| ctx.local.options.roles.confine(&state.identity, caller));
     caller.is_some_and(|c| c.has("service") || c.has("admin"))
 }
 

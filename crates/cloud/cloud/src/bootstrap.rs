@@ -196,7 +196,7 @@ pub fn begin(dir: &Path, secret: &Secrets, options: &Options, url: &str, tls: bo
     let first = BootstrapOptions { now: System::now(), random: random(), password, region: REGION.into() };
     let cas = tls.then(|| tls::authority::create(tls::now())).transpose()?;
     let tls = cas.map(|cas| TlsSettings::new(tls_core::Mode::Required, cas));
-    store::create(dir, &Cloud::first_with_tls(secret.current(), &first, tls), folder::new_node(), true)?;
+    store::create(dir, &Cloud::first_strict(secret.current(), &first, tls), folder::new_node(), true)?;
     println!("a new cloud is in {0}; to use it: . {0}/openrc; openstack token issue", dir.display());
     Ok(())
 }

@@ -20,14 +20,17 @@ async fn find_user(
     settings: &Settings,
     name: &str,
 ) -> Result<Option<(Entry, User)>, Error> {
+    let now = server.now();
     let users = &settings.users;
     let named = server.search(&settings.user_search(&equals(&users.name, name.as_bytes()))).await?;
     let Ok([entry]) = <[Entry; 1]>::try_from(named) else { return Ok(None) };
-    let Some(user) = settings.user(&entry).ok().filter(|user| user.enabled) else { return Ok(None) };
+    let Some(user) = settings.user(&entry, now).ok().filter(|user| user.enabled) else { return Ok(None) };
 
     let id = users.id_value(&entry).unwrap_or_default();
     let others = server.search(&settings.user_search(&equals(&users.id, &id))).await?;
-    if others.iter().any(|other| other.dn != entry.dn && settings.user(other).is_ok_and(|o| o.id == user.id))
+    if others
+        .iter()
+        .any(|other| other.dn != entry.dn && settings.user(other, now).is_ok_and(|o| o.id == user.id))
     {
         return Ok(None);
     }

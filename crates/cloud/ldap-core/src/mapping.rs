@@ -13,6 +13,11 @@ const ID_BYTES_MAX: usize = 64;
 const NAME_CHARS_MAX: usize = 255;
 /// Longer addresses and descriptions are cut.
 const TEXT_CHARS_MAX: usize = 1024;
+/// The end of an account in Active Directory, in units of 100 ns since 1601.
+const ACCOUNT_EXPIRES: &str = "accountexpires";
+const SECONDS_FROM_1601_TO_1970: i64 = 11_644_473_600;
+/// The end of a `shadowAccount`, in days since 1970.
+const SHADOW_EXPIRE: &str = "shadowexpire";
 
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
@@ -78,6 +83,14 @@ fn optional_text(entry: &Entry, attribute: Option<&String>) -> Option<String> {
     Some(entry.text(attribute?)?.chars().take(TEXT_CHARS_MAX).collect())
 }
 
+/// In both attributes, 0 or less stands for never.
+fn has_expired(entry: &Entry, now: i64) -> bool {
+    let number = |attribute: &str| entry.text(attribute)?.parse::<i64>().ok().filter(|number| *number > 0);
+    let of_windows = number(ACCOUNT_EXPIRES).map(|ticks| ticks / 10_000_000 - SECONDS_FROM_1601_TO_1970);
+    let of_unix = number(SHADOW_EXPIRE).map(|days| days.saturating_mul(86_400));
+    of_windows.into_iter().chain(of_unix).any(|end| end <= now)
+}
+
 impl Settings {
     /// The search for the users that match `filter`.
     pub(crate) fn user_search(&self, filter: &str) -> Search {
@@ -88,14 +101,14 @@ impl Settings {
         let users = &self.users;
         let optional =
             [users.description.as_ref(), self.mail.as_ref(), self.default_project.as_ref(), enabled];
-        let attributes =
-            BTreeSet::from_iter([&users.id, &users.name].into_iter().chain(optional.into_iter().flatten()));
+        let mut attributes = BTreeSet::from([&*users.id, &users.name, ACCOUNT_EXPIRES, SHADOW_EXPIRE]);
+        attributes.extend(optional.into_iter().flatten().map(String::as_str));
 
         Search {
             base: users.base.clone(),
             scope: self.scope,
             filter: users.filter_with(filter),
-            attributes: attributes.into_iter().cloned().collect(),
+            attributes: attributes.into_iter().map(str::to_owned).collect(),
         }
     }
 
@@ -176,12 +189,13 @@ impl Settings {
     }
 
     /// Without its groups, and before [`Enabled::MemberOf`] is looked at.
-    pub(crate) fn user(&self, entry: &Entry) -> Result<User, String> {
+    pub(crate) fn user(&self, entry: &Entry, now: i64) -> Result<User, String> {
         let (id, name) = self.id_and_name(&self.users, "user", entry)?;
+        let is_over = !matches!(self.enabled, Enabled::Always) && has_expired(entry, now);
         Ok(User {
             id,
             name,
-            enabled: self.is_enabled_by_attribute(entry),
+            enabled: !is_over && self.is_enabled_by_attribute(entry),
             email: optional_text(entry, self.mail.as_ref()),
             description: optional_text(entry, self.users.description.as_ref()),
             default_project: optional_text(entry, self.default_project.as_ref()),

@@ -200,8 +200,10 @@ pub async fn read_all(server: &mut impl Server, settings: &Settings) -> Result<L
     let enabled = read_enabled(server, settings).await?;
     let (group_entries, graph) = read_groups(server, settings).await?;
 
+    let now = server.now();
     let mut listing = Listing::default();
-    let users = by_id(&user_entries, &mut listing.skipped, |e| settings.user(e).map(|u| (u.id.clone(), u)));
+    let users =
+        by_id(&user_entries, &mut listing.skipped, |e| settings.user(e, now).map(|u| (u.id.clone(), u)));
     let groups =
         by_id(&group_entries, &mut listing.skipped, |e| settings.group(e).map(|g| (g.id.clone(), g)));
 
@@ -222,7 +224,7 @@ pub async fn read_all(server: &mut impl Server, settings: &Settings) -> Result<L
     for (id, (entry, mut user)) in users {
         let key_in = |members: &Members| members.key(&members.value_for(entry, &settings.users));
         if let Enabled::MemberOf { members, .. } = &settings.enabled {
-            user.enabled = enabled.contains(&key_in(members));
+            user.enabled &= enabled.contains(&key_in(members));
         }
 
         let key = key_in(&settings.members);

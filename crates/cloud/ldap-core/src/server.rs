@@ -100,6 +100,9 @@ pub enum Error {
 }
 
 pub trait Server {
+    /// The time, in seconds since 1970.
+    fn now(&self) -> i64;
+
     /// A simple bind.
     fn bind(&mut self, dn: &str, password: &str) -> impl Future<Output = Result<Status, Error>>;
 

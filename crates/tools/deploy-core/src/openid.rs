@@ -33,6 +33,10 @@ pub struct OpenId {
     /// Other clients of the provider whose access tokens the cloud accepts.
     #[serde(default)]
     other_clients: Vec<String>,
+    /// Minutes after a user's last login until that user's credentials stop working; 0 is never. The default
+    /// is 14 days, or never in a cloud that release 0.5 or an earlier one has made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    authorization_ttl: Option<u32>,
 }
 
 impl OpenId {
@@ -56,6 +60,7 @@ impl OpenId {
     /// The section, with the text of the secret's file, and the path that the CA has on a host.
     pub fn section(&self, secret: &str, ca: &str) -> Result<String, String> {
         let others = Some(self.other_clients.join(" ")).filter(|all| !all.is_empty());
+        let ttl = self.authorization_ttl.map(|minutes| minutes.to_string());
         let options = [
             ("issuer", Some(&*self.issuer)),
             ("client_id", Some(&self.client_id)),
@@ -68,6 +73,7 @@ impl OpenId {
             ("link_claim", self.link_claim.as_deref()),
             ("scope", self.scope.as_deref()),
             ("other_clients", others.as_deref()),
+            ("authorization_ttl", ttl.as_deref()),
         ];
 
         Ok(format!("{BEGIN}{}{END}", section_of("openid", &options)?))

@@ -12,7 +12,7 @@ import tempfile
 import warnings
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from tempestlab import configure, discover
+from tempestlab import CLOUD_OPTIONS, configure, discover
 
 from harness.balancer_lab import BalancerLab
 from harness.balancer_tls import serve, serving
@@ -26,7 +26,7 @@ warnings.simplefilter("ignore")
 importlib.import_module("httpx")
 folder, chosen = pathlib.Path(sys.argv[1]), "".join(sys.argv[2:])
 make_wire()
-lab = BalancerLab(str(folder))
+lab = BalancerLab(str(folder), options=CLOUD_OPTIONS)
 lab.add_host(1, "--bridge", "public:br-ext")
 sh("h1", "ip link add br-ext address 02:00:00:00:00:01 type bridge; ip link set br-ext up")
 sh("h1", "ip address add 203.0.113.1/24 dev br-ext")

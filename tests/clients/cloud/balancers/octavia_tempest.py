@@ -9,7 +9,7 @@ import pathlib
 import sys
 import warnings
 
-from tempestlab import configure, discover
+from tempestlab import CLOUD_OPTIONS, configure, discover
 
 from harness.balancer_lab import BalancerLab
 from harness.network_lab import make_wire
@@ -28,7 +28,7 @@ folder, version, chosen = pathlib.Path(sys.argv[1], sys.argv[2]), int(sys.argv[2
 folder.mkdir()
 pattern = chosen or ("" if version == 4 else r"ipv6|\.test_listener\.")
 make_wire()
-lab = BalancerLab(str(folder))
+lab = BalancerLab(str(folder), options=CLOUD_OPTIONS)
 lab.add_host(1)
 lab.start("h1")
 lab.until("port", lab.guest("first", "h1", lab.subnet("10.0.0.0/24")), "ACTIVE")

@@ -13,6 +13,9 @@ from o_http import openrc
 
 from harness.suite import flatten, name_of
 
+# Tempest's administrators have the role in projects of their own, as Zed allows.
+CLOUD_OPTIONS = "[oslo_policy]\nenforce_new_defaults = false\n"
+
 
 def configure(folder: pathlib.Path, has_ipv6: bool, more: dict[str, dict]) -> None:
     login, config = openrc(folder / "cloud"), configparser.ConfigParser(interpolation=None)

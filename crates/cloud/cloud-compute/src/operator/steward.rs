@@ -64,6 +64,20 @@ fn certificate_checks(ctx: &Ctx<'_>, state: &State) -> Vec<HealthCheck> {
     checks
 }
 
+fn role_check(ctx: &Ctx<'_>, state: &State) -> Option<HealthCheck> {
+    let roles = &ctx.local.options.roles;
+    let count = roles.unconfined_grants(&state.identity);
+    if count == 0 {
+        return None;
+    }
+
+    let message = format!(
+        "the role admin rules the whole cloud also outside of the project {}, where it has {count} grant(s)",
+        roles.admin_project
+    );
+    Some(HealthCheck { code: "CLOUD_ADMIN_UNSCOPED".into(), message })
+}
+
 /// `GET /operator/health`. A host that is disabled is in the operator's hands.
 pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
     let check = |code: &str, message: String| HealthCheck { code: code.to_owned(), message };
@@ -127,6 +141,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
             .chain(names)
             .chain(directories)
             .chain(certificate_checks(ctx, state))
+            .chain(role_check(ctx, state))
             .collect(),
         nodes: nodes.map(|address| address.to_string()).collect(),
         certificate_ends: state.tls().and_then(|tls| Some(tls.certificate.as_ref()?.validity.not_after)),

@@ -21,6 +21,7 @@ use crate::wire::{ClientResponse, Edge, ForwardedRequest, ForwardedResponse};
 use cloud_compute as compute;
 use cloud_identity as identity;
 use cloud_state::feed::Changes;
+use cloud_state::identity::{StrictDefaults, client_of};
 use cloud_state::image::Flow;
 use cloud_state::members::View;
 use cloud_state::storage::Health;
@@ -188,22 +189,27 @@ impl Cloud {
         }
     }
 
-    /// The keys of a new cloud's store.
-    pub fn first(secret: &[u8; 32], first: &identity::BootstrapOptions) -> Stored {
-        Cloud::first_with_tls(secret, first, None)
-    }
-
-    /// The same for a cloud that may have TLS from its first request on.
-    pub fn first_with_tls(
+    /// The keys of a new cloud's store. It may have TLS from its first request on.
+    pub fn first_strict(
         secret: &[u8; 32],
         first: &identity::BootstrapOptions,
         tls: Option<compute::TlsSettings>,
     ) -> Stored {
         let mut state = State::default();
+        state.identity.strict_defaults.put(StrictDefaults {});
         if let Some(tls) = tls {
             state.compute.tls.put(tls);
         }
 
+        Cloud::bootstrap(state, secret, first)
+    }
+
+    /// The same without TLS, and with the defaults that a cloud keeps when it is upgraded from 0.5.
+    pub fn first(secret: &[u8; 32], first: &identity::BootstrapOptions) -> Stored {
+        Cloud::bootstrap(State::default(), secret, first)
+    }
+
+    fn bootstrap(mut state: State, secret: &[u8; 32], first: &identity::BootstrapOptions) -> Stored {
         state.members.incarnation.put(members::Incarnation::first(mac(&first.random, &[b"incarnation"])));
         identity::begin(&mut state.identity, first, service::SERVICES);
         volume::begin(&mut state.volume, first.now.into(), &first.random);
@@ -368,8 +374,10 @@ impl Cloud {
         if let (Work::Check { who, password, hash }, WorkResult::Check(right)) = (&work, &done) {
             // (A lock-out ends although somebody goes on guessing. Invented users are not remembered.)
             let is_somebodys = *hash != identity::nobodys(&self.local.options);
-            if is_somebodys {
-                self.local.logins.checked(&self.local.options.passwords, now, who, password, hash, *right);
+            if is_somebodys && *right {
+                self.local.logins.was_right(who, client_of(&waiting[0].request), password, hash);
+            } else if is_somebodys {
+                self.local.logins.was_wrong(&self.local.options.passwords, now, who);
             }
         }
 
@@ -478,6 +486,7 @@ impl Cloud {
     fn tick(&mut self, now: Utime, random: [u8; 32], out: &mut Out) {
         if self.quorum.leads && self.can_serve() {
             identity::housekeeping(&mut self.next.identity, &self.local.options, now, random);
+            identity::leavers::housekeeping(&mut self.next, &self.local.options, now);
             members::secret::housekeeping(&mut self.next, now);
             cloud_network::external_dns::housekeeping(&mut self.next, self.local.options.designate.as_ref());
             cloud_secret::housekeeping(&mut self.next, now);

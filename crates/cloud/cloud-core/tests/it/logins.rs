@@ -45,6 +45,50 @@ fn a_full_queue_of_hashes_tells_no_guess_from_the_right_password() {
     assert_eq!(login("admin", "secret"), Some(201), "other users go on");
 }
 
+/// The status of a login of `u`, unless it waits.
+fn login_from(w: &mut World, address: &str, password: &str) -> Option<u16> {
+    let body = json!({"auth": {"identity": World::password("u", password)}});
+    let request = w.request(Post, "/v3/auth/tokens", &[(http_core::CLIENT_HEADER, address)], &body);
+    w.send(0, request).map(|answer| answer.status)
+}
+
+#[test]
+fn a_flood_of_wrong_passwords_keeps_out_only_its_own_address() {
+    let w = &mut World::new(1);
+    w.user("u", "member");
+    assert_eq!(login_from(w, "192.0.2.1", "pw"), Some(201));
+
+    w.is_hashing_stuck = true;
+    let first_answer = (0..1000).find_map(|n| login_from(w, "203.0.113.9", &format!("guess {n}")));
+    assert_eq!(first_answer, Some(503));
+    assert_eq!(login_from(w, "203.0.113.9", "pw"), Some(503), "a right guess costs a hash, too");
+    assert_eq!(login_from(w, "192.0.2.1", "pw"), Some(201));
+
+    w.is_hashing_stuck = false;
+    assert_eq!(login_from(w, "192.0.2.2", "pw"), Some(201), "also from a new address");
+}
+
+#[test]
+fn strangers_share_a_lock_out_that_spares_the_users_own_addresses() {
+    let mut options = Options::default();
+    options.passwords.lockout_failure_attempts = Some(3);
+    let w = &mut World::with(1, options);
+    w.user("u", "member");
+    assert_eq!(login_from(w, "192.0.2.1", "pw"), Some(201));
+
+    for n in 1..=3 {
+        assert_eq!(login_from(w, &format!("203.0.113.{n}"), "guess"), Some(401));
+    }
+    assert_eq!(login_from(w, "203.0.113.4", "pw"), Some(401));
+    assert_eq!(login_from(w, "192.0.2.1", "pw"), Some(201));
+    assert_eq!(login_from(w, "203.0.113.4", "pw"), Some(401), "the user's login gives no new guesses");
+
+    for _ in 0..3 {
+        assert_eq!(login_from(w, "192.0.2.1", "guess"), Some(401));
+    }
+    assert_eq!(login_from(w, "192.0.2.1", "pw"), Some(401), "its own address has as few tries");
+}
+
 #[test]
 fn whatever_is_wrong_sounds_and_costs_the_same() {
     let mut options = Options::default();

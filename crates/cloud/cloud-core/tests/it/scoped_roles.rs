@@ -4,11 +4,12 @@ use crate::world::World;
 use cloud_core::Options;
 use cloud_core::fuzz::Scene;
 use cloud_core::identity::SERVICE;
-use serde_json::json;
+use http_core::Method::Get;
+use serde_json::{Value, json};
 
 fn scoped() -> Scene {
     let mut options = Options::default();
-    options.roles.are_scoped = true;
+    options.roles.are_scoped = Some(true);
     Scene::default().with_options(options)
 }
 
@@ -78,10 +79,10 @@ fn the_administrators_project_and_the_system_rule_the_cloud() {
 
 #[test]
 fn a_role_without_meaning_opens_nothing() {
-    for (are_scoped, status) in [(false, 200), (true, 403)] {
+    for (are_scoped, status) in [(None, 200), (Some(false), 200), (Some(true), 403)] {
         let mut options = Options::default();
         options.roles.are_scoped = are_scoped;
-        let mut w = crate::world::World::with(1, options);
+        let mut w = World::strict(options);
         w.post("/v3/roles", json!({"role": {"name": "other"}}));
         w.user("u", "other");
         let token = w.token("u", "pw", Some("u"));
@@ -102,4 +103,77 @@ fn an_implied_role_is_not_renamed_to_admin() {
     let rename = json!({"role": {"name": "admin"}});
     let answer = w.call(&admin, http_core::Method::Patch, &format!("/v3/roles/{implied}"), rename);
     assert_eq!(answer.status, 403);
+}
+
+fn options_with(are_scoped: Option<bool>) -> Options {
+    let mut options = Options::default();
+    options.roles.are_scoped = are_scoped;
+    options
+}
+
+fn is_administrator(w: &mut World, token: &str) -> bool {
+    match w.call(token, Get, "/v3/roles", Value::Null).status {
+        200 => true,
+        403 => false,
+        status => panic!("{status}"),
+    }
+}
+
+fn is_warned(w: &mut World) -> bool {
+    let health = w.ok(&w.admin.clone(), Get, "/compute/operator/health", Value::Null);
+    health.to_string().contains("CLOUD_ADMIN_UNSCOPED")
+}
+
+#[test]
+fn a_new_cloud_confines_admin_and_an_upgraded_one_warns() {
+    for (is_new, option, rules, warns) in [
+        (true, None, false, false),
+        (true, Some(false), true, false),
+        (false, None, true, true),
+        (false, Some(false), true, false),
+        (false, Some(true), false, false),
+    ] {
+        let options = options_with(option);
+        let w = &mut if is_new { World::strict(options) } else { World::with(1, options) };
+        assert!(!is_warned(w), "nobody else has the role yet");
+
+        w.user("boss", "admin");
+        let boss = w.token("boss", "pw", Some("boss"));
+        assert_eq!(is_administrator(w, &boss), rules, "{is_new} {option:?}");
+        assert_eq!(is_warned(w), warns, "{is_new} {option:?}");
+        w.ok(&boss, Get, "/image/v2/images", Value::Null);
+    }
+}
+
+#[test]
+fn a_project_named_admin_in_another_domain_rules_nothing() {
+    let w = &mut World::strict(Options::default());
+    let (user, _) = w.user("boss", "admin");
+    let domain = w.post("/v3/domains", json!({"domain": {"name": "other"}}))["domain"]["id"].take();
+    let project = w.post("/v3/projects", json!({"project": {"name": "admin", "domain_id": domain}}));
+    let project = project["project"]["id"].as_str().unwrap();
+    let role = w.role("admin");
+    w.put(&format!("/v3/projects/{project}/users/{user}/roles/{role}"));
+
+    let answer = w.login(World::password("boss", "pw"), json!({"project": {"id": project}}));
+    assert_eq!(answer.value()["token"]["is_admin_project"], false);
+    assert!(!is_administrator(w, answer.header("x-subject-token").unwrap()));
+}
+
+#[test]
+fn a_domains_admin_rules_only_with_the_same_role_for_the_system() {
+    let w = &mut World::strict(Options::default());
+    let (user, _) = w.user("heat", "admin");
+    let role = w.role("admin");
+    w.put(&format!("/v3/domains/default/users/{user}/roles/{role}"));
+
+    let answer = w.login(World::password("heat", "pw"), json!({"domain": {"id": "default"}}));
+    let of_domain = answer.header("x-subject-token").unwrap();
+    assert!(!is_administrator(w, of_domain));
+
+    w.put(&format!("/v3/system/users/{user}/roles/{role}"));
+    assert!(is_administrator(w, of_domain));
+
+    let of_project = w.token("heat", "pw", Some("heat"));
+    assert!(!is_administrator(w, &of_project), "an application credential could give that token");
 }

@@ -6,14 +6,19 @@ use cloud_core::identity::Provider;
 use http_core::Answer;
 use http_core::Method::{Get, Patch, Post};
 use serde_json::{Value, json};
+use std::time::Duration;
 
-fn with_provider(settings: &[(&str, &str)]) -> World {
+fn options(settings: &[(&str, &str)]) -> Options {
     let mut provider =
         Provider { issuer: "https://idp".into(), client_id: "cloud".into(), ..Provider::default() };
     for (key, value) in settings {
         provider.set(key, value).unwrap();
     }
-    World::with(1, Options { openid: Some(provider), ..Options::default() })
+    Options { openid: Some(provider), ..Options::default() }
+}
+
+fn with_provider(settings: &[(&str, &str)]) -> World {
+    World::with(1, options(settings))
 }
 
 fn send_token(w: &mut World) -> Answer {
@@ -121,4 +126,116 @@ fn a_rule_with_an_unknown_method_is_kept_and_lets_nobody_in() {
         w.ok(&w.admin.clone(), Patch, &format!("/v3/users/{user}"), json!({"user": {"options": options}}));
     assert_eq!(shown["user"]["options"], options);
     assert_eq!(w.login(World::password("u", "pw"), Value::Null).status, 401);
+}
+
+/// What a user of single sign-on has made to act without the provider.
+struct Delegations {
+    credential: Value,
+    trust: Value,
+    token: String,
+}
+
+impl Delegations {
+    fn of_sue(w: &mut World) -> Delegations {
+        let signed_on = log_in(w, claims("7", "sue"));
+        let unscoped = json!({"methods": ["token"], "token": {"id": signed_on.header("x-subject-token")}});
+        let sue = user_of(signed_on);
+        let sue = sue.as_str().unwrap();
+        let (robot, project) = w.user("robot", "member");
+        let role = w.role("member");
+        w.put(&format!("/v3/projects/{project}/users/{sue}/roles/{role}"));
+
+        let scoped = w.login(unscoped, json!({"project": {"id": project}}));
+        let token = scoped.header("x-subject-token").unwrap().to_owned();
+        let mut make = |path: &str, body: Value| w.ok(&token, Post, path, body);
+
+        let path = format!("/v3/users/{sue}/application_credentials");
+        let made = make(&path, json!({"application_credential": {"name": "ci"}}));
+        let made = &made["application_credential"];
+        let credential = json!({"id": made["id"], "secret": made["secret"]});
+
+        let trust = json!({"trust": {
+            "trustor_user_id": sue, "trustee_user_id": robot, "project_id": project,
+            "impersonation": false, "roles": [{"id": role}],
+        }});
+        let trust = make("/v3/OS-TRUST/trusts", trust)["trust"]["id"].take();
+
+        let blob = json!({"access": "a", "secret": "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}).to_string();
+        let key = json!({"user_id": sue, "project_id": project, "type": "ec2", "blob": blob});
+        make("/v3/credentials", json!({"credential": key}));
+        Delegations { credential, trust, token }
+    }
+
+    /// Whether the application credential, the trust and the EC2 key work.
+    fn work(&self, w: &mut World) -> [bool; 3] {
+        let identity =
+            json!({"methods": ["application_credential"], "application_credential": self.credential});
+        let by_credential = w.login(identity, Value::Null);
+        let by_trust = w.login(World::password("robot", "pw"), json!({"OS-TRUST:trust": {"id": self.trust}}));
+
+        // The example of S3's documentation.
+        let text = "R0VUCgoKVHVlLCAyNyBNYXIgMjAwNyAxOTozNjo0MiArMDAwMAovam9obnNtaXRoL3Bob3Rvcy9wdXBweS5qcGc=";
+        let signature = "bWq2s1WEIj+Ydj0vQ697zp+IXMU=";
+        let request = json!({"credentials": {"access": "a", "token": text, "signature": signature}});
+        let admin = w.token("admin", "secret", Some("admin"));
+        let by_key = w.call(&admin, Post, "/v3/s3tokens", request);
+
+        [by_credential, by_trust, by_key].map(|answer| answer.status < 300)
+    }
+}
+
+fn wait_minutes(w: &mut World, minutes: u64) {
+    w.now = w.now + Duration::from_secs(60 * minutes);
+    w.tick();
+}
+
+#[test]
+fn a_user_whom_the_provider_no_longer_logs_in_loses_all_access() {
+    let w = &mut with_provider(&[("authorization_ttl", "30")]);
+    let sues = Delegations::of_sue(w);
+
+    wait_minutes(w, 20);
+    user_of(log_in(w, claims("7", "sue")));
+    wait_minutes(w, 20);
+    assert_eq!(sues.work(w), [true; 3], "a login renews the time");
+    assert_eq!(w.call(&sues.token, Get, "/v3/auth/projects", Value::Null).status, 200);
+
+    wait_minutes(w, 10);
+    assert_eq!(sues.work(w), [false; 3]);
+    assert_eq!(w.call(&sues.token, Get, "/v3/auth/projects", Value::Null).status, 401);
+
+    user_of(log_in(w, claims("7", "sue")));
+    assert_eq!(sues.work(w), [true; 3], "she was only away");
+    assert_eq!(w.call(&sues.token, Get, "/v3/auth/projects", Value::Null).status, 401);
+}
+
+#[test]
+fn only_a_new_cloud_ends_access_by_default() {
+    let never = [("authorization_ttl", "0")];
+    for (mut w, stays) in [
+        (World::strict(options(&[])), false),
+        (World::strict(options(&never)), true),
+        (with_provider(&[]), true),
+    ] {
+        let sues = Delegations::of_sue(&mut w);
+        wait_minutes(&mut w, 13 * 24 * 60);
+        assert_eq!(sues.work(&mut w), [true; 3]);
+
+        wait_minutes(&mut w, 24 * 60);
+        assert_eq!(sues.work(&mut w), [stays; 3]);
+    }
+}
+
+#[test]
+fn an_imported_user_who_never_logs_in_lapses_too() {
+    let w = &mut with_provider(&[("authorization_ttl", "30")]);
+    let sue = federated_user(w, "sue", "sso", "7");
+    let is_active = |w: &World| w.members[0].state().identity.active_user(sue.as_str().unwrap()).is_some();
+
+    wait_minutes(w, 60);
+    wait_minutes(w, 29);
+    assert!(is_active(w), "the time counts from the first tick");
+
+    wait_minutes(w, 1);
+    assert!(!is_active(w));
 }

@@ -46,6 +46,15 @@ fn start() -> Utime {
     Utime { sec: 1_800_000_000, nsec: 0 }
 }
 
+fn bootstrap_options() -> BootstrapOptions {
+    BootstrapOptions {
+        now: start(),
+        random: [5; 32],
+        password: "hash:secret".into(),
+        region: "RegionOne".into(),
+    }
+}
+
 fn worked(work: &Work) -> WorkResult {
     let text = |p: &cloud_core::Password| format!("hash:{}", String::from_utf8_lossy(p.as_bytes()));
     match work {
@@ -67,15 +76,14 @@ impl World {
         World::on(members, options, |_| {})
     }
 
-    /// The same on a store that `edit` has changed.
+    /// One member of a cloud as this release makes it. The others have the defaults of an upgraded one.
+    pub fn strict(options: Options) -> World {
+        World::on(1, options, |keys| *keys = Cloud::first_strict(&[1; 32], &bootstrap_options(), None))
+    }
+
+    /// Members on a store that `edit` has changed.
     pub fn on(members: usize, options: Options, edit: impl FnOnce(&mut replica::Stored)) -> World {
-        let first = BootstrapOptions {
-            now: start(),
-            random: [5; 32],
-            password: "hash:secret".into(),
-            region: "RegionOne".into(),
-        };
-        let mut keys = Cloud::first(&[1; 32], &first);
+        let mut keys = Cloud::first(&[1; 32], &bootstrap_options());
         edit(&mut keys);
 
         let id = |n: usize| MemberId { name: NAMES[n].to_owned(), node: n as u64 + 1 };

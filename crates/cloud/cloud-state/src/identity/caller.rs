@@ -1,6 +1,7 @@
 //! [`Caller`]: who asks, with the roles that count now. A token only says who somebody is and what it is for;
 //! everything else is looked up each time, so a role that was taken away is gone at once.
 
+use super::password_rules::Authorization;
 use super::rows::{Actor, Assignment, AssignmentTarget, Project, Tables, User};
 use super::token::{Scope, Token, micros};
 use crate::state::State;
@@ -137,7 +138,8 @@ impl Tables {
     /// A user who may log in.
     pub fn active_user(&self, id: &str) -> Option<&User> {
         let user = self.users.get(id)?;
-        (user.enabled && self.projects.get(&user.domain)?.enabled).then_some(user)
+        let has_lapsed = user.password_state.authorization == Some(Authorization::Lapsed);
+        (user.enabled && !has_lapsed && self.projects.get(&user.domain)?.enabled).then_some(user)
     }
 
     /// A project or domain that is enabled, as all above it are.

@@ -21,6 +21,8 @@ pub struct Provider {
     pub groups_claim: Option<String>,
     /// The claim that imported users have as their `unique_id`.
     pub link_claim: String,
+    /// The minutes for which a login keeps a user's credentials working; 0 for ever.
+    pub authorization_ttl: Option<u32>,
 }
 
 impl Default for Provider {
@@ -37,6 +39,7 @@ impl Default for Provider {
             user_claim: "preferred_username".into(),
             groups_claim: None,
             link_claim: "sub".into(),
+            authorization_ttl: None,
         }
     }
 }
@@ -59,6 +62,9 @@ impl Provider {
             "user_claim" => self.user_claim = value.into(),
             "groups_claim" => self.groups_claim = Some(value.into()),
             "link_claim" => self.link_claim = value.into(),
+            "authorization_ttl" => {
+                self.authorization_ttl = Some(value.parse().map_err(|_| "it is a number of minutes")?);
+            }
             _ => return Err("there is no such option"),
         }
 

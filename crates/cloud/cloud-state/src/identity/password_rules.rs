@@ -132,6 +132,18 @@ pub struct PasswordState {
     /// The time step of the last passcode that has given a token. From format level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passcode_step: Option<u64>,
+    /// Of a user of single sign-on. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<Authorization>,
+}
+
+/// When the identity provider last vouched for a user.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Authorization {
+    /// The last login there, or the time from which its age counts.
+    Since(Timestamp),
+    /// That is too long ago. Nothing of the user works until the next login there.
+    Lapsed,
 }
 
 impl PasswordState {

@@ -4,7 +4,7 @@ use super::delegation::{Trust, UserCredential};
 use super::directory::{Directory, Mirrored};
 use super::limits::{Limit, RegisteredLimit};
 use super::openid::{FEDERATED, FederatedId};
-use super::password_rules::PasswordState;
+use super::password_rules::{Authorization, PasswordState};
 use crate::index::{Entries, IndexKey};
 use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
@@ -54,6 +54,29 @@ crate::table::tables! {
         directories: Directory,
         /// The users and groups that come from those.
         mirrored: Mirrored,
+        /// One record, or none.
+        strict_defaults: StrictDefaults,
+    }
+}
+
+/// Marks a cloud that release 0.6 or a later one has made. Options whose former defaults gave wide rights
+/// have narrow ones there. An upgrade does not add it, because it must take nobody's rights.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct StrictDefaults {}
+
+impl Row for StrictDefaults {
+    const PREFIX: &'static str = "identity/defaults/";
+    const SINCE: CloudLevel = CloudLevel::V5;
+
+    fn key(&self) -> String {
+        "strict".to_owned()
+    }
+}
+
+impl Tables {
+    /// See [`StrictDefaults`].
+    pub fn has_strict_defaults(&self) -> bool {
+        !self.strict_defaults.is_empty()
     }
 }
 
@@ -201,6 +224,15 @@ impl Row for User {
         entries.add(UsersBy::Name(&self.domain, &self.name));
         entries.add(UsersBy::Domain(&self.domain));
         entries.extend(self.federated_ids().map(UsersBy::Federated));
+
+        if self.password.is_none() && self.federated_ids().next().is_some() {
+            let rank = match self.password_state.authorization {
+                None => 0,
+                Some(Authorization::Since(login)) => login.as_micros(),
+                Some(Authorization::Lapsed) => return,
+            };
+            entries.add(UsersBy::Authorization).rank(rank);
+        }
     }
 }
 
@@ -211,6 +243,8 @@ pub enum UsersBy<'a> {
     Name(&'a str, &'a str),
     Domain(&'a str),
     Federated(FederatedId<'a>),
+    /// Those who log in only by single sign-on and have not lapsed, the longest absent first.
+    Authorization,
 }
 
 impl IndexKey<User> for UsersBy<'_> {}

@@ -166,6 +166,10 @@ impl Connection {
 }
 
 impl Server for Connection {
+    fn now(&self) -> i64 {
+        runtime::System::now().sec.into()
+    }
+
     async fn bind(&mut self, dn: &str, password: &str) -> Result<Status, Error> {
         let result = self.ldap.with_timeout(self.wait).simple_bind(dn, password).await;
         result.map(status).map_err(|e| self.failure(e))

@@ -10,6 +10,11 @@ use std::task::{Context, Poll, Waker};
 struct Scripted(VecDeque<Vec<Entry>>);
 
 impl Server for Scripted {
+    /// 2027-01-15, 08:00 UTC, which is on day 20,833.
+    fn now(&self) -> i64 {
+        1_800_000_000
+    }
+
     async fn bind(&mut self, _: &str, _: &str) -> Result<Status, Error> {
         Ok(Status { code: 0, text: String::new() })
     }
@@ -117,4 +122,22 @@ fn an_entry_that_is_named_by_two_attributes_has_its_id_and_its_groups() {
 
     assert_eq!(Vec::from_iter(listing.users.keys()), Vec::from_iter(plain.users.keys()));
     assert_eq!(listing.users.values().next().unwrap().groups.len(), 1);
+}
+
+#[test]
+fn an_expired_account_is_disabled() {
+    for (options, attribute, value, expected) in [
+        ("", "accountexpires", "134444736000000000", false),
+        ("", "accountexpires", "134444736010000000", true),
+        ("", "accountexpires", "0", true),
+        ("", "accountexpires", "9223372036854775807", true),
+        ("", "shadowexpire", "20833", false),
+        ("", "shadowexpire", "20834", true),
+        ("", "shadowexpire", "-1", true),
+        ("user_attribute_ignore = enabled", "shadowexpire", "1", true),
+    ] {
+        let listing = read(options, vec![vec![person("ann", &[(attribute, value)])], vec![]]).unwrap();
+        let ann = listing.users.values().next().unwrap();
+        assert_eq!(ann.enabled, expected, "{attribute} {value}");
+    }
 }

@@ -152,6 +152,11 @@ pub fn for_check(code: &str) -> &'static str {
             "While no server answers, its users cannot log in, and those who are disabled there keep their access \
              here. Check the servers, and try them: `loligo cloud directory sync NAME`."
         }
+        "CLOUD_ADMIN_UNSCOPED" => {
+            "See who has it: `openstack role assignment list --role admin --names`. To confine them to their \
+             projects, set `enforce_new_defaults = true` under `[oslo_policy]` in each node's `cloud.conf`, and \
+             restart the nodes. With `false` they keep their rights, and this warning ends."
+        }
         "CLOUD_DNS_FAILED" => {
             "Check Designate, and `[designate]` in `cloud.conf`. The cloud tries again every minute."
         }

@@ -106,12 +106,13 @@ impl Session {
 
         let label = |name: &Option<String>, id: &str| name_or_id(name.as_deref().unwrap_or_default(), id);
         let project = token.project.as_ref().map(|project| label(&project.name, &project.id));
+        let has_admin_role = token.roles.iter().flatten().any(|role| role.name == "admin");
         Ok(Session {
             transport: self.transport.clone(),
             api: api.identified_by(&token),
             user: label(&token.user.name, &token.user.id),
             project: project.unwrap_or_default(),
-            is_admin: token.roles.iter().flatten().any(|role| role.name == "admin"),
+            is_admin: has_admin_role && token.is_admin_project != Some(false),
         })
     }
 
