@@ -151,6 +151,10 @@ impl Api {
         let response = response
             .map_err(|source| Error::Unreachable { request: format!("at {}", self.server()), source })?;
 
+        if response.header("openstack-auth-receipt").is_some() {
+            return Err(Error::SecondFactorNeeded);
+        }
+
         let token = response.header(SUBJECT_TOKEN).ok_or(Error::LoginRefused(response.status))?;
         self.token.replace(token.to_owned());
         Ok(response)

@@ -19,6 +19,9 @@ pub enum Error {
     /// The session's login was refused, with this status.
     #[error("the cloud answers {0} to the login")]
     LoginRefused(u16),
+    /// The session's password is right, but not enough.
+    #[error("the user has a second factor: run `loligo cloud issue-credential --passcode CODE`")]
+    SecondFactorNeeded,
     /// The response has another status than 2xx.
     #[error("the cloud answers {} to {request}: {}", .response.status, body_text(.response))]
     Refused {

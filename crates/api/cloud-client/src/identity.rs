@@ -157,6 +157,25 @@ impl Api {
             description: description.into(),
             ..Default::default()
         };
+        self.post_application_credential(&new)
+    }
+
+    /// The same for one that may make and delete others.
+    pub fn create_unrestricted_credential(
+        &self,
+        name: &str,
+        description: &str,
+    ) -> Call<'_, ApplicationCredential> {
+        let new = NewApplicationCredential {
+            name: name.into(),
+            description: description.into(),
+            unrestricted: true.into(),
+            ..Default::default()
+        };
+        self.post_application_credential(&new)
+    }
+
+    fn post_application_credential(&self, new: &NewApplicationCredential) -> Call<'_, ApplicationCredential> {
         self.of_own_user(Method::Post, "/application_credentials")
             .body(new.body())
             .within("application_credential")

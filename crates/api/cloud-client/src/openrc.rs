@@ -13,13 +13,14 @@ use tls_core::OFFER_HEADER;
 pub struct Openrc {
     path: PathBuf,
     text: String,
+    passcode: Option<String>,
 }
 
 impl Openrc {
     pub fn read(path: &Path) -> anyhow::Result<Openrc> {
         let text =
             std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        Ok(Openrc { path: path.to_owned(), text })
+        Ok(Openrc { path: path.to_owned(), text, passcode: None })
     }
 
     /// The `OS_*` variables of this process, as a shell has them after it has read an `openrc`.
@@ -34,9 +35,15 @@ impl Openrc {
             );
         }
 
-        let openrc = Openrc { path: "the environment".into(), text };
+        let openrc = Openrc { path: "the environment".into(), text, passcode: None };
         openrc.need("OS_AUTH_URL")?;
         Ok(openrc)
+    }
+
+    /// Sends an authenticator's passcode with its password. That makes one login.
+    #[must_use]
+    pub fn with_passcode(self, passcode: Option<String>) -> Openrc {
+        Openrc { passcode, ..self }
     }
 
     fn need(&self, name: &str) -> anyhow::Result<&str> {
@@ -95,7 +102,12 @@ impl Openrc {
 
         let user = self.named("USER", "OS_USERNAME");
         let project = self.named("PROJECT", "OS_PROJECT_NAME");
-        Ok(Auth::password(user, self.need("OS_PASSWORD")?).scoped_to(project))
+        let password = self.need("OS_PASSWORD")?;
+        let auth = match &self.passcode {
+            Some(passcode) => Auth::password_and_passcode(user, password, passcode),
+            None => Auth::password(user, password),
+        };
+        Ok(auth.scoped_to(project))
     }
 
     fn open_at<'a>(&'a self, server: &'a str) -> LocalFuture<'a, anyhow::Result<Api>> {

@@ -1,6 +1,7 @@
 //! The operator's requests to a running member, over its admin socket. Only the folder's owner reaches that.
 
 use crate::folder::CommonFiles;
+use crate::invitations::Invitation;
 use crate::peers::Peers;
 use crate::requests::Requests;
 use crate::shell::Shell;
@@ -9,6 +10,7 @@ use anyhow::{Context, anyhow, ensure};
 use cloud_core::compute::HostSettings;
 use cloud_core::members::{Command, Member};
 use cloud_core::volume::settings::Change;
+use levels::CloudLevel;
 use runtime::asok::{AdminSocket, CommandGuard};
 use runtime::{System, spawn_local};
 use serde::de::DeserializeOwned;
@@ -21,7 +23,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -41,6 +43,8 @@ pub enum Operation {
         own_api: Option<SocketAddr>,
         own_peer: Option<SocketAddr>,
     },
+    /// Gives an [`Invitation`] for the new member with this name. Before format level 5 it gives none.
+    Invite(String),
     Remove(String),
     ShareAddress(Option<SocketAddr>),
     Finalize,
@@ -145,6 +149,21 @@ impl Admin {
         Ok(json!(response.members))
     }
 
+    fn invite(&self, name: &str) -> Option<Invitation> {
+        let machine = self.shell.requests.raft_group.machine();
+        if machine.state().level() < CloudLevel::V5 {
+            return None;
+        }
+
+        let own = machine.state().members.members.get(&machine.view().own.name);
+        let from = own.map_or(self.listen, |own| own.api);
+        let ca = machine.state().tls_roots().map(|roots| roots.pins().to_string());
+
+        let invitation = Invitation::new(from, ca);
+        self.shell.invitations.add(name, invitation.clone(), Instant::now());
+        Some(invitation)
+    }
+
     async fn run(&self, operation: Operation) -> anyhow::Result<Value> {
         let id = self.shell.requests.raft_group.machine().view().own.clone();
         match operation {
@@ -153,6 +172,7 @@ impl Admin {
                 let own = self.own_record(&id.name, member.peer, own_api, own_peer)?;
                 self.command(Command::Add { member, own: Member { node: Some(id.node), ..own } }).await
             }
+            Operation::Invite(name) => Ok(json!(self.invite(&name))),
             Operation::Remove(name) => {
                 ensure!(name != id.name, "{name} is this member: run the command at one that stays");
                 self.command(Command::Remove(name)).await

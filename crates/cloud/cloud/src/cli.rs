@@ -7,9 +7,9 @@ use crate::bootstrap;
 use crate::directory::cli::DirectoryCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Reserve};
-use crate::join_file::JoinFile;
+use crate::join_file::{Access, JoinFile};
 use crate::random::random;
-use crate::{backup, hosts};
+use crate::{admin_credential, backup, hosts};
 use anyhow::{Context, bail, ensure};
 use clap::Subcommand;
 use cloud_core::members::{self, Member};
@@ -107,6 +107,15 @@ enum Command {
     },
     /// Give the user admin a new password, and write it into DIR/openrc; the only member must be stopped
     ResetPassword,
+    /// Let openrc and clouds.yaml log in by an application credential, so that admin can have a second factor
+    IssueCredential {
+        /// The login of the cloud's administrator [default: DIR/openrc, or ./openrc]
+        #[arg(long, value_name = "FILE")]
+        openrc: Option<PathBuf>,
+        /// The authenticator's passcode, if the user has a second factor already
+        #[arg(long, value_name = "CODE")]
+        passcode: Option<String>,
+    },
     /// After the loss of a majority: make this stopped member the only one
     Recover {
         /// Also if another member answers, or a cloud has gone on without this one
@@ -137,7 +146,7 @@ struct Add {
     /// IP:PORT at which other members will reach it [default: the next port]
     #[arg(long)]
     peer: Option<SocketAddr>,
-    /// The join file to write. It holds the cloud's secret
+    /// The join file to write. For an hour it gives the cloud's secret
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// While this member is the only one: its own address for clients [default: that of --listen]
@@ -188,7 +197,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         Command::Member(MemberCommand::List(output)) => list(&member()?, output),
         Command::Member(MemberCommand::Add(args)) => add(&member()?, args),
         Command::Member(MemberCommand::Remove { name }) => remove(&member()?, name),
-        Command::Join { file, folder } => join(&folder.dir, &file),
+        Command::Join { file, folder } => runtime::block_on(join(&folder.dir, &file)),
         Command::Address(AddressCommand::Set { address }) => order(Operation::ShareAddress(Some(address))),
         Command::Address(AddressCommand::Remove) => order(Operation::ShareAddress(None)),
         Command::Host(HostCommand::Drain { name, output }) => hosts::drain(&member()?, &name, output),
@@ -207,6 +216,9 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
             restore(&folder.dir, &file, new_password, output)
         }
         Command::ResetPassword => reset_password(&member()?),
+        Command::IssueCredential { openrc, passcode } => {
+            runtime::block_on(admin_credential::issue(&dir.openrc(openrc.as_deref()), passcode))
+        }
         Command::Recover { force } => recover(&member()?, force),
     }
 }
@@ -248,17 +260,19 @@ fn list(dir: &Path, output: Output) -> anyhow::Result<()> {
 }
 
 fn add(dir: &Path, Add { name, address, peer, out, own_address, own_peer }: Add) -> anyhow::Result<()> {
-    let files = CommonFiles::read(dir)?;
     let member = Member::new(&name, address, peer.map_or_else(|| default_peer(address), Ok)?);
     let members = call(dir, &Operation::Add { member, own_api: own_address, own_peer })?;
+    let (access, warning) = match call(dir, &Operation::Invite(name.clone()))? {
+        Some(invitation) => (Access::Invitation(invitation), "gives the cloud's secret for an hour"),
+        None => (Access::Files(CommonFiles::read(dir)?), "holds the cloud's secret"),
+    };
     write_secret(
         &out,
-        &serde_json::to_string_pretty(&JoinFile { member: MemberFile { name, members }, files })?,
+        &serde_json::to_string_pretty(&JoinFile { member: MemberFile { name, members }, access })?,
     )?;
 
     Ok(say::line(&format!(
-        "{} holds the cloud's secret. Copy it to the new member by ssh, run `loligo cloud join` with it, and \
-         delete both copies",
+        "{} {warning}. Copy it to the new member by ssh, run `loligo cloud join` with it, and delete both copies",
         out.display()
     ))?)
 }
@@ -277,10 +291,15 @@ fn remove(dir: &Path, name: String) -> anyhow::Result<()> {
     Ok(say::line(&format!("{name} is no member any more"))?)
 }
 
-fn join(dir: &Path, file: &Path) -> anyhow::Result<()> {
+async fn join(dir: &Path, file: &Path) -> anyhow::Result<()> {
     let opened = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
     let join = JoinFile::read(opened).with_context(|| format!("{} is no join file", file.display()))?;
-    join.files.make_folder(dir, Some(&join.member), &Stored::new())?;
+    let files = match join.access {
+        Access::Files(files) => files,
+        Access::Invitation(invitation) => invitation.redeem().await?,
+    };
+
+    files.make_folder(dir, Some(&join.member), &Stored::new())?;
     Ok(say::line(&format!("{} joins when `loligo cloud --dir {}` runs", join.member.name, dir.display()))?)
 }
 

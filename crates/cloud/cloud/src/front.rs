@@ -1,11 +1,11 @@
-//! The shell's part in a client's request: the audit log, the page of metrics, the steward's backup, and
-//! new settings of TLS.
+//! The shell's part in a client's request: the audit log, the page of metrics, the steward's backup,
+//! invitations of new members, and new settings of TLS.
 
 use crate::audit::{AuditLog, Pending, PendingLogin};
 use crate::folder::CommonFiles;
 use crate::requests::unavailable;
 use crate::shell::Shell;
-use crate::{backup, backup_relay, flows, large_bodies};
+use crate::{backup, backup_relay, flows, invitations, large_bodies};
 use backup_core::Key;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -48,6 +48,9 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     }
     if request.path == RECORDS_PATH && request.method == Method::Get {
         return records(&shell, request).await.into();
+    }
+    if let Some(id) = request.path.strip_prefix(invitations::PATH).filter(|_| request.method == Method::Get) {
+        return invitations::serve(&shell, id).into();
     }
 
     let raft_group = &shell.requests.raft_group;

@@ -1,6 +1,7 @@
 //! The file that `member add` writes and `join` reads.
 
 use crate::folder::{self, CommonFiles, MemberFile};
+use crate::invitations::Invitation;
 use anyhow::ensure;
 use cloud_core::members::Member;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,17 @@ use std::io::Read;
 #[derive(Serialize, Deserialize, PartialEq, Eq)]
 pub(crate) struct JoinFile {
     pub member: MemberFile,
-    pub files: CommonFiles,
+    #[serde(flatten)]
+    pub access: Access,
+}
+
+/// How the new member gets the cloud's secret and options.
+#[derive(Serialize, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Access {
+    /// Before format level 5, a join file has them.
+    Files(CommonFiles),
+    Invitation(Invitation),
 }
 
 impl JoinFile {
@@ -30,7 +41,9 @@ impl JoinFile {
         for member in &join.member.members {
             ensure!(names.insert(&member.name), "it names the member {:?} twice", member.name);
         }
-        join.files.secret()?;
+        if let Access::Files(files) = &join.access {
+            files.secret()?;
+        }
         Ok(join)
     }
 }
@@ -39,7 +52,10 @@ impl JoinFile {
 /// written again.
 pub fn fuzz(data: &[u8]) {
     let Ok(join) = JoinFile::read(data) else { return };
-    assert!(join.member.own().is_some() && join.files.secret().is_ok());
+    assert!(join.member.own().is_some());
+    if let Access::Files(files) = &join.access {
+        assert!(files.secret().is_ok());
+    }
 
     let names = BTreeSet::from_iter(join.member.members.iter().map(|m| &m.name));
     assert_eq!(names.len(), join.member.members.len(), "a member has two records");
@@ -63,8 +79,11 @@ pub fn samples() -> Vec<Vec<u8>> {
         json!({"member": {"name": "b", "members": members}, "files": files})
     };
 
+    let invitation = json!({"from": "192.0.2.1:5000", "ca": null, "key": "0".repeat(64)});
+
     vec![
         file(None).to_string().into(),
+        json!({"member": {"name": "b", "members": members}, "invitation": invitation}).to_string().into(),
         format!("\u{feff}{:#}\r\n", file(Some("[token]\nexpiration = 60\n"))).into(),
     ]
 }

@@ -12,6 +12,7 @@
 //! (`cli`, `admin`, `backup`).
 
 mod admin;
+mod admin_credential;
 mod audit;
 mod backend_cli;
 mod backends;
@@ -36,6 +37,7 @@ mod host_probe;
 mod host_settings;
 mod hosts;
 mod inspection;
+mod invitations;
 mod job_runner;
 pub mod join_file;
 pub mod keystone_hashes;

@@ -6,6 +6,7 @@ use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::clusters::Clusters;
 use crate::directory::Directories;
+use crate::invitations::Invitations;
 use crate::job_runner::JobRunner;
 use crate::ownership::Ownership;
 use crate::passwords::Workers;
@@ -43,6 +44,7 @@ pub struct Shell {
     pub clusters: Clusters,
     pub directories: Rc<Directories>,
     pub backups: BackupRelay,
+    pub invitations: Invitations,
     certificates: Certificates,
     pub audit: Rc<AuditLog>,
     /// The records of the members, as committed.
@@ -70,6 +72,7 @@ impl Shell {
             clusters: Clusters::new(ownership.ceph.clone(), requests.clone()),
             directories: Directories::new(requests.clone()),
             backups: BackupRelay::default(),
+            invitations: Invitations::default(),
             dir,
             requests,
             workers,

@@ -49,7 +49,7 @@ const WITHOUT_JSON: Exceptions = &[
             "package",
         ],
     ),
-    ("it tells a person what to do next", &["cloud join", "cloud recover"]),
+    ("it tells a person what to do next", &["cloud join", "cloud issue-credential", "cloud recover"]),
     ("it logs its steps to stderr, as ceph-deploy does", &["deploy"]),
 ];
 
