@@ -157,6 +157,8 @@ for daemon, moment, backend in [
     status = migration_status(data)
     kill(daemon)
     say(f"{daemon} was killed while a move to {backend} was {status}")
+    if daemon == "cloud":
+        writer.goes_on()
     up()
     await_end(data, backend)
     writer.goes_on()

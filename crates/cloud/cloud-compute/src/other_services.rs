@@ -510,6 +510,11 @@ pub fn disk_copy(state: &State, s: &Server, d: &Disk) -> Option<host_state::disk
     volume::moves::disk_copy(state, d.volume()?, s.host.as_ref()?)
 }
 
+/// The image to which a disk may have switched before the cloud has heard of it.
+pub fn pivot_target(state: &State, d: &Disk) -> Option<Location> {
+    volume::moves::pivot_target(state, d.volume()?)
+}
+
 /// Refuses a volume that moves to another pool.
 pub fn check_not_moving(state: &State, volume: &str) -> Result<(), Fault> {
     volume::move_status::check_idle(state, volume)

@@ -67,6 +67,8 @@ pub enum JobOutcome {
     Done,
     /// A file was stored; this is in it.
     Stored(image::Content),
+    /// A host's mark says that its guest has the new image of a move.
+    Pivoted,
     /// Nothing is wrong, and there is nothing to report yet. The job runs again after this time.
     Later(Duration),
     /// It did not work. The reason is for the record, where users see it; `again` when it can come right by

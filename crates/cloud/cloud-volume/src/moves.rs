@@ -2,7 +2,8 @@
 //! `docs/design/volume-moves.md` has the reasons.
 //!
 //! An attempt fits one situation: the volume is free, its guest is off, or its guest runs on one host. When
-//! that changes, the attempt's image is discarded, and another attempt begins.
+//! that changes, the attempt's image is discarded, and another attempt begins. From the pivot on, the storage
+//! must first confirm that the guest has not gone on with that image.
 
 use crate::{identity, sharing, swap_end};
 use cloud_state::compute::{Server, ServersBy};
@@ -12,13 +13,14 @@ use cloud_state::table::Row;
 use cloud_state::vault::mac;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
-    CopyPurpose, Discard, Move, MovePhase, MoveResult, Placement, Snapshot, SnapshotsBy, Status, Tables,
-    Volume, VolumeJob, VolumeType,
+    CopyPurpose, Discard, MarkState, Move, MovePhase, MoveResult, Placement, Snapshot, SnapshotsBy, Status,
+    Tables, Volume, VolumeJob, VolumeType,
 };
 use cloud_state::{State, Timestamp, uuid_of};
 use host_state::disk_copy::{self, DiskCopy, Phase};
 use host_state::{ObservedServer, Power};
 use http_core::Fault;
+use levels::CloudLevel;
 use std::time::Duration;
 
 /// Before an image's name in the key of its job. So its removal waits for the end of the job that makes it.
@@ -28,6 +30,7 @@ const FAILURES_MAX: u32 = 3;
 /// It ends when the cloud's own work for it has failed for so long.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const CANCELLED: &str = "an administrator has cancelled it";
+const SERVER_DELETED: &str = "its server was deleted";
 
 /// An administrator's `migration_status` for a volume that does not move.
 pub(crate) fn reset_result(state: &mut State, volume: &str, value: &str) -> Result<(), Fault> {
@@ -62,9 +65,22 @@ fn target(all: &Tables, m: &Move) -> Option<Location> {
 pub fn disk_copy(state: &State, volume: &str, host: &str) -> Option<DiskCopy> {
     let m = state.volume.moves.get(volume)?;
     let MovePhase::OnHost(on, phase) = &m.phase else { return None };
-    let backend = state.storage().backends.get(&m.backend).filter(|_| on == host)?;
+    let (phase, may_mark) = match &m.mark {
+        None if on == host => (*phase, false),
+        None => return None,
+        Some(MarkState::Awaited) if on == host => (*phase, true),
+        // The old image may lack writes. This keeps any host from starting the guest.
+        Some(_) => (Phase::Cancel, false),
+    };
+
+    let backend = state.storage().backends.get(&m.backend)?;
     let source = state.storage().source(&backend.pool, backend.secret_uuid.as_ref());
-    Some(DiskCopy { image: backend.pool.locate(&m.image).to_string(), source, phase: *phase })
+    Some(DiskCopy { image: backend.pool.locate(&m.image).to_string(), source, phase, may_mark })
+}
+
+/// The new image of a move, while the volume's guest may be writing to it alone.
+pub fn pivot_target(state: &State, volume: &str) -> Option<Location> {
+    target(&state.volume, state.volume.moves.get(volume).filter(|m| m.mark.is_some())?)
 }
 
 /// Has the host of a volume's server report again, and define the domain anew before its next start.
@@ -124,6 +140,9 @@ fn drop_attempt(state: &mut State, m: &Move) {
     if let MovePhase::OnHost(host, _) = &m.phase {
         state.compute.touch(host);
     }
+    if m.mark.is_some() {
+        touch_hosts(state, &m.volume);
+    }
     if !matches!(m.phase, MovePhase::Pending | MovePhase::Quiescing(_)) {
         state.volume.discards.put(Discard { backend: m.backend.clone(), image: m.image.clone(), tag: None });
     }
@@ -135,7 +154,38 @@ fn restart(state: &mut State, now: Timestamp, m: Move) {
     }
     drop_attempt(state, &m);
     let image = format!("volume-{}", uuid_of(&mac(b"attempt", &[m.image.as_bytes()])));
-    begin(state, Move { image, ..m });
+    begin(state, Move { image, mark: None, ..m });
+}
+
+/// Begins the next attempt, unless too many have failed.
+fn retry(state: &mut State, now: Timestamp, m: Move, failure: Option<String>) {
+    let failures = m.failures + u32::from(failure.is_some());
+    match failure {
+        Some(why) if failures >= FAILURES_MAX => fail(state, now, &m, &why),
+        _ => restart(state, now, Move { failures, ..m }),
+    }
+}
+
+/// Gives up an attempt: at once, or when its host can store no mark any more.
+fn break_off(state: &mut State, now: Timestamp, m: Move, failure: Option<String>) {
+    if m.mark.is_none() {
+        return retry(state, now, m, failure);
+    }
+
+    touch_hosts(state, &m.volume);
+    state.volume.save(Move { mark: Some(MarkState::Refusing(failure)), ..m });
+}
+
+fn is_broken_off(m: &Move) -> bool {
+    matches!(m.mark, Some(MarkState::Refusing(_)))
+}
+
+/// A host's desired state follows the generation of its record.
+fn touch_hosts(state: &mut State, volume: &str) {
+    let servers = state.compute.servers.by(ServersBy::Volume(volume));
+    for host in servers.flat_map(Server::hosts).cloned().collect::<Vec<_>>() {
+        state.compute.touch(&host);
+    }
 }
 
 fn end(state: &mut State, now: Timestamp, mut v: Volume, why: Option<String>) {
@@ -194,10 +244,7 @@ pub(crate) fn arrive(
 
     let id = v.id.clone();
     end(state, now, v, None);
-
-    // A host's desired state follows the generation of its record.
-    let servers = state.compute.servers.by(ServersBy::Volume(&id));
-    servers.flat_map(Server::hosts).cloned().collect::<Vec<_>>().iter().for_each(|h| state.compute.touch(h));
+    touch_hosts(state, &id);
 }
 
 fn complete(state: &mut State, now: Timestamp, m: Move) {
@@ -224,8 +271,11 @@ pub(crate) fn cancel(state: &mut State, now: Timestamp, volume: &str) {
 }
 
 /// Ends the move of a volume that is deleted. No guest has it any more.
-pub(crate) fn abandon(state: &mut State, volume: &str) {
-    if let Some(m) = state.volume.moves.get(volume).cloned() {
+pub(crate) fn abandon(state: &mut State, now: Timestamp, volume: &str) {
+    let Some(m) = state.volume.moves.get(volume).cloned() else { return };
+    if state.volume.swaps.get(volume).is_some() {
+        fail(state, now, &m, SERVER_DELETED);
+    } else {
         drop_attempt(state, &m);
         state.volume.drop_row::<Move>(volume);
     }
@@ -234,7 +284,8 @@ pub(crate) fn abandon(state: &mut State, volume: &str) {
 /// Ends the swap of a volume whose server is gone.
 pub(crate) fn abandon_swap(state: &mut State, now: Timestamp, volume: &str) {
     if let Some(m) = state.volume.swaps.get(volume).and(state.volume.moves.get(volume)).cloned() {
-        fail(state, now, &m, "its server was deleted");
+        // No other attempt follows.
+        break_off(state, now, Move { failures: FAILURES_MAX, ..m }, Some(SERVER_DELETED.to_owned()));
     }
 }
 
@@ -252,8 +303,8 @@ fn follow(state: &mut State, now: Timestamp, volume: &str) -> Option<Move> {
         }
     };
 
-    if !fits {
-        restart(state, now, m);
+    if !fits && !is_broken_off(&m) {
+        break_off(state, now, m, None);
     }
 
     state.volume.moves.get(volume).cloned()
@@ -274,7 +325,7 @@ pub fn handle_copy_report(
     host: &str,
     observed: &ObservedServer,
 ) {
-    let Some(m) = follow(state, now, volume) else { return };
+    let Some(m) = follow(state, now, volume).filter(|m| !is_broken_off(m)) else { return };
     if server_of(state, volume).is_none_or(|s| s.host.as_deref() != Some(host)) {
         return;
     }
@@ -287,21 +338,30 @@ pub fn handle_copy_report(
             enter(state, m, MovePhase::Copying(Some(at)));
         }
         (MovePhase::OnHost(host, Phase::Copy), Some(disk_copy::Status::Converged)) => {
-            enter(state, m, MovePhase::OnHost(host, Phase::Pivot));
+            let mark = (state.level() >= CloudLevel::V5).then_some(MarkState::Awaited);
+            enter(state, Move { mark, ..m }, MovePhase::OnHost(host, Phase::Pivot));
         }
         (MovePhase::OnHost(_, Phase::Pivot | Phase::Cancel), Some(disk_copy::Status::Pivoted)) => {
             complete(state, now, m);
         }
-        (MovePhase::OnHost(..), Some(disk_copy::Status::Interrupted)) => restart(state, now, m),
-        (MovePhase::OnHost(..), Some(disk_copy::Status::Failed(why))) => match m.failures + 1 {
-            FAILURES_MAX.. => fail(state, now, &m, why),
-            failures => restart(state, now, Move { failures, ..m }),
-        },
+        (MovePhase::OnHost(..), Some(disk_copy::Status::Interrupted)) => break_off(state, now, m, None),
+        (MovePhase::OnHost(..), Some(disk_copy::Status::Failed(why))) => {
+            break_off(state, now, m, Some(why.clone()));
+        }
         _ => {}
     }
 }
 
 fn desired_job(all: &Tables, m: &Move) -> Option<VolumeJob> {
+    if let Some(mark) = &m.mark {
+        let volume = all.location(&m.volume)?;
+        let to = target(all, m)?.to_string();
+        return Some(match mark {
+            MarkState::Awaited => VolumeJob::AwaitPivot { volume, to },
+            MarkState::Refusing(_) => VolumeJob::RefusePivot { volume, to },
+        });
+    }
+
     let with_data = match m.phase {
         MovePhase::Copying(_) => true,
         MovePhase::Preparing { is_fake, .. } => is_fake,
@@ -365,6 +425,7 @@ pub(crate) fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &J
     };
 
     match (outcome, m.phase.clone()) {
+        _ if m.mark.is_some() => mark_finished(state, now, m, outcome),
         (JobOutcome::Failed { why, again }, _) => {
             if !again || m.failing_since.is_some_and(|since| now.since(since) > TIMEOUT) {
                 return fail(state, now, &m, why);
@@ -372,10 +433,25 @@ pub(crate) fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &J
             if m.failing_since.is_none() {
                 state.volume.save(Move { failing_since: Some(now), ..m });
             }
-            let v = state.volume.volumes.get(&volume).filter(|v| v.why.as_ref() != Some(why)).cloned();
-            v.into_iter().for_each(|v| state.volume.save(Volume { why: Some(why.clone()), ..v }));
+            explain_wait(state, &volume, why);
         }
         (_, MovePhase::Preparing { host, .. }) => enter(state, m, MovePhase::OnHost(host, Phase::Copy)),
         _ => complete(state, now, m),
+    }
+}
+
+/// Only the storage knows which image has every write, so its failures never end the move.
+fn mark_finished(state: &mut State, now: Timestamp, m: Move, outcome: &JobOutcome) {
+    match (outcome, m.mark.clone()) {
+        (JobOutcome::Pivoted, _) => complete(state, now, m),
+        (JobOutcome::Done, Some(MarkState::Refusing(failure))) => retry(state, now, m, failure),
+        (JobOutcome::Failed { why, .. }, _) => explain_wait(state, &m.volume, why),
+        _ => {}
+    }
+}
+
+fn explain_wait(state: &mut State, volume: &str, why: &str) {
+    if let Some(v) = state.volume.volumes.get(volume).filter(|v| v.why.as_deref() != Some(why)).cloned() {
+        state.volume.save(Volume { why: Some(why.to_owned()), ..v });
     }
 }

@@ -111,6 +111,7 @@ fn go(
         phase: MovePhase::Pending,
         failures: 0,
         failing_since: None,
+        mark: None,
     };
 
     state.volume.save(Volume { status: meanwhile, since: now, why: None, updated: Some(now), ..v });

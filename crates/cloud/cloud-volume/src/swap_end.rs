@@ -39,18 +39,13 @@ pub(crate) fn fail(state: &mut State, now: Timestamp, swap: &Swap, why: &str) {
     set_bond(state, now, &swap.volume, AttachmentStatus::Attached);
 }
 
-/// The copy becomes the new volume's image, and that volume the server's disk.
+/// The copy becomes the new volume's image, and that volume the server's disk. The server may have been
+/// deleted after its guest had switched.
 pub(crate) fn switch(state: &mut State, now: Timestamp, swap: &Swap, m: Move) {
-    let parts = || {
-        let all = &state.volume;
-        let server = moves::server_of(state, &swap.volume)?.clone();
-        let attachments =
-            [attachment_of(state, &swap.volume)?, all.attachments.get(&swap.attachment)?.clone()];
-        let new_volume = all.volumes.get(&swap.new_volume)?;
-        Some((server, attachments, new_volume.clone(), identity::discard(all, new_volume)?))
-    };
-    let Some((mut server, [old, mut new], mut v, replaced)) = parts() else {
-        return moves::fail(state, now, &m, "its server or the new volume is gone");
+    let new_volume = state.volume.volumes.get(&swap.new_volume).cloned();
+    let replaced = new_volume.as_ref().and_then(|v| identity::discard(&state.volume, v));
+    let Some((mut v, replaced)) = new_volume.zip(replaced) else {
+        return moves::fail(state, now, &m, "the new volume is gone");
     };
 
     forget(state, now, swap, None);
@@ -67,6 +62,13 @@ pub(crate) fn switch(state: &mut State, now: Timestamp, swap: &Swap, m: Move) {
     if let Some(v) = state.volume.volumes.get(&swap.volume).cloned() {
         state.volume.save(Volume { why: None, ..v });
     }
+
+    let server = moves::server_of(state, &swap.volume).cloned();
+    let old = attachment_of(state, &swap.volume);
+    let new = state.volume.attachments.get(&swap.attachment).cloned();
+    let (Some(mut server), Some(old), Some(mut new)) = (server, old, new) else {
+        return end(&mut state.volume, now, &swap.attachment);
+    };
 
     end(&mut state.volume, now, &old.id);
     (new.host, new.device) = (old.host, old.device);

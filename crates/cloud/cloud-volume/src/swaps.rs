@@ -88,6 +88,7 @@ pub fn begin_swap(
         phase: MovePhase::Pending,
         failures: 0,
         failing_since: None,
+        mark: None,
     };
     moves::begin(state, m);
     Ok(attachment)

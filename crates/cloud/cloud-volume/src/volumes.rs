@@ -449,7 +449,7 @@ pub fn begin_delete(
         return Err(Fault::bad_request(message));
     }
 
-    moves::abandon(state, &v.id);
+    moves::abandon(state, now, &v.id);
     let all = &mut state.volume;
 
     // An image that has not become the volume's is still its maker's.

@@ -30,6 +30,8 @@ use tokio::sync::{Semaphore, mpsc};
 const SWEEP: Duration = Duration::from_secs(300);
 /// A job that cannot begin is retried after so long.
 const RETRY: Duration = Duration::from_secs(3);
+/// Between two looks for the mark of a pivot.
+const PIVOT_WATCH: Duration = Duration::from_secs(1);
 /// Between two checks of an upload.
 const WATCH: Duration = Duration::from_secs(30);
 /// Pieces between the reader of a disk and the writer of its image.
@@ -188,6 +190,16 @@ impl JobRunner {
             JobSpec::Image(job) => self.for_image(leader, job, stop).await,
             // (The end of any job wakes the sweeper.)
             JobSpec::Volume(volume::VolumeJob::Sweep) => Ok(JobOutcome::Later(SWEEP)),
+            JobSpec::Volume(volume::VolumeJob::AwaitPivot { volume: Location { pool, image }, to }) => {
+                let look = async move |[pool]: [_; 1]| moves::has_pivoted(&pool, &image, &to).await;
+                let has_pivoted = leader.run([&pool], look).await?;
+                Ok(if has_pivoted { JobOutcome::Pivoted } else { JobOutcome::Later(PIVOT_WATCH) })
+            }
+            JobSpec::Volume(volume::VolumeJob::RefusePivot { volume: Location { pool, image }, to }) => {
+                let refuse = async move |[pool]: [_; 1]| moves::refuse_pivot(&pool, &image, &to).await;
+                let is_refused = leader.run([&pool], refuse).await?;
+                Ok(if is_refused { JobOutcome::Done } else { JobOutcome::Pivoted })
+            }
             JobSpec::Volume(job) => for_volume(leader, job, stop).await.map(|()| JobOutcome::Done),
         }
     }
@@ -474,6 +486,8 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
                 .run([&backup.pool.clone()], async move |[pool]| backups::unbackup(pool, &backup).await)
                 .await
         }
-        O::Sweep => Ok(()),
+        O::Sweep | O::AwaitPivot { .. } | O::RefusePivot { .. } => {
+            unreachable!("it has an outcome of its own")
+        }
     }
 }

@@ -8,10 +8,10 @@
 //! - A command that has not ended, or has failed, may have worked. Until a listing of the domains has shown
 //!   it, the cloud hears neither that a desired state is reached nor that a disk is free.
 //! - A guest that a live migration holds, or whose disk may have switched to its copy, is neither started
-//!   nor resumed.
+//!   nor resumed. Only the stored mark of that switch lets it resume.
 
 use crate::describe::{Storage, id, secrets};
-use crate::disk_copy::Copies;
+use crate::disk_copy::{Copies, PivotMark};
 use crate::migration::{Migration, Side};
 use crate::next::{Known, Next, Plugged, is_done, next, power_state};
 use crate::secrets::Secrets;
@@ -77,6 +77,8 @@ enum Purpose {
     Device(Uuid, String, Plugged),
     /// With the new image.
     Copy(Uuid, String),
+    /// Likewise.
+    Mark(Uuid, String),
     /// With the migration's id. A request to the target has the main lane.
     Migration(Uuid, String, Lane),
 }
@@ -101,6 +103,7 @@ pub struct Agent {
     tickets: BTreeMap<Ticket, Purpose>,
     last: Ticket,
     commands: VecDeque<(Ticket, VirtCommand)>,
+    marks: VecDeque<(Ticket, PivotMark)>,
     peer_requests: VecDeque<(Ticket, wire::Migration, PeerRequest)>,
     peer_responses: VecDeque<(u64, PeerResponse)>,
     /// The time of the next listing of the domains.
@@ -125,6 +128,7 @@ impl Agent {
             tickets: BTreeMap::new(),
             last: 0,
             commands: VecDeque::new(),
+            marks: VecDeque::new(),
             peer_requests: VecDeque::new(),
             peer_responses: VecDeque::new(),
             resync_at: Duration::ZERO,
@@ -379,8 +383,19 @@ impl Agent {
                     (server.is_unsure, server.known_at, self.resync_at) = (true, self.last, now);
                 }
             }
-            None => {}
+            Some(Purpose::Mark(..)) | None => {}
         }
+    }
+
+    /// The result of [`Agent::poll_mark`]. In doubt, the mark is not stored.
+    pub fn mark_done(&mut self, now: Duration, ticket: Ticket, is_stored: bool) {
+        if let Some(Purpose::Mark(uuid, image)) = self.tickets.remove(&ticket)
+            && let Some(server) = self.servers.get_mut(&uuid)
+        {
+            server.copies.mark_done(now, &image, is_stored);
+        }
+
+        self.tick(now);
     }
 
     /// A request of a migration's source. The shell has checked its secret. The response has the same token.
@@ -517,6 +532,12 @@ impl Agent {
             while let Some((image, copy)) = server.copies.poll(now, &self.storage, &server.desired, idle) {
                 all.push((Purpose::Copy(*uuid, image), VirtCommand::Copy(*uuid, Box::new(copy))));
             }
+
+            while let Some(mark) = server.copies.poll_mark(now) {
+                self.last += 1;
+                self.tickets.insert(self.last, Purpose::Mark(*uuid, mark.to.clone()));
+                self.marks.push_back((self.last, mark));
+            }
         }
         all.into_iter().for_each(|(purpose, command)| self.enqueue(purpose, command));
     }
@@ -524,6 +545,11 @@ impl Agent {
     /// A command for the hypervisor.
     pub fn poll_command(&mut self) -> Option<(Ticket, VirtCommand)> {
         self.commands.pop_front()
+    }
+
+    /// A mark for the storage. [`Agent::mark_done`] must follow, at worst after a timeout.
+    pub fn poll_mark(&mut self) -> Option<(Ticket, PivotMark)> {
+        self.marks.pop_front()
     }
 
     /// A request for the target of this migration. [`Agent::peer_response`] must follow, at worst with a

@@ -1,10 +1,11 @@
 //! [`Copies`]: a host's side of the copies of one server's disks to other images.
 //!
-//! Nothing of it is stored. Each step reads libvirt's state first, so a restarted agent goes on from there.
+//! The host keeps none of it. Each step reads libvirt's state first, so a restarted agent goes on from there.
 
 use crate::describe::{Storage, disk};
 use crate::next::{Known, is_done};
 use host_state::disk_copy::{Phase, Report, Status};
+use host_state::source::DiskSource;
 use host_state::{Disk, Server};
 use libvirt_core::{CopyState, CopyStep, DiskCopy, Fault, Outcome, State, Stop, VirtCommand};
 use std::collections::BTreeMap;
@@ -17,10 +18,30 @@ const TRIES: u32 = 10;
 /// libvirt's API does not give QEMU's error.
 const JOB_FAILED: &str = "QEMU's copy has failed; the reason is in libvirt's log on the host";
 
+/// The order to store [`host_state::disk_copy::PIVOTED`].
+#[derive(Clone, Debug)]
+pub struct PivotMark {
+    /// The old pool and image.
+    pub from: String,
+    /// The way to that image.
+    pub source: Option<DiskSource>,
+    /// The new pool and image.
+    pub to: String,
+}
+
+/// How far the mark of a pivot is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Marking {
+    Missing,
+    Pending,
+    Stored,
+}
+
 #[derive(Debug)]
 struct Copy {
     /// The disk's present image.
     from: String,
+    from_source: Option<DiskSource>,
     /// The disk as it shall be.
     to: Disk,
     /// The last phase that the cloud has named.
@@ -37,11 +58,22 @@ struct Copy {
     /// Why this host gives up.
     failure: Option<String>,
     status: Option<Status>,
+    may_mark: bool,
+    marking: Marking,
 }
 
 impl Copy {
     fn is_final(&self) -> bool {
         self.status.as_ref().is_some_and(|status| *status != Status::Converged)
+    }
+
+    /// True if the cloud is bound to keep the image that the guest has.
+    fn is_decided(&self) -> bool {
+        match self.status {
+            Some(Status::Pivoted) => self.marking == Marking::Stored,
+            Some(Status::Interrupted | Status::Failed(_)) => true,
+            Some(Status::Converged) | None => false,
+        }
     }
 
     /// `idle`: what is known of the domain, if that is sure and it has no command.
@@ -98,6 +130,7 @@ impl Copies {
             let to = Disk { image: part.image.clone(), source: part.source.clone(), copy: None, ..d.clone() };
             let copy = self.0.entry(part.image.clone()).or_insert_with(|| Copy {
                 from: d.image.clone(),
+                from_source: d.source.clone(),
                 to: to.clone(),
                 phase: part.phase,
                 is_desired: true,
@@ -108,12 +141,15 @@ impl Copies {
                 tries: 0,
                 failure: None,
                 status: None,
+                may_mark: false,
+                marking: Marking::Missing,
             });
 
             if copy.phase != part.phase {
                 copy.due = Duration::ZERO;
             }
             (copy.to, copy.phase, copy.is_desired) = (to, part.phase, true);
+            copy.may_mark = part.may_mark;
         }
 
         self.0.retain(|_, copy| copy.is_desired || !copy.is_final());
@@ -131,6 +167,7 @@ impl Copies {
             VirtCommand::Stop(..) => {
                 in_doubt.all(|copy| copy.pending.is_none() && known.state == Some(State::Running))
             }
+            VirtCommand::Resume(_) => in_doubt.all(Copy::is_decided),
             _ => in_doubt.next().is_none(),
         }
     }
@@ -161,9 +198,33 @@ impl Copies {
         copy.phase != Phase::Copy
     }
 
+    /// The mark of a pivot that the cloud has left unanswered for [`POLL`].
+    pub fn poll_mark(&mut self, now: Duration) -> Option<PivotMark> {
+        let lacks_mark = |copy: &&mut Copy| {
+            copy.may_mark && copy.status == Some(Status::Pivoted) && copy.marking == Marking::Missing
+        };
+        let copy = self.0.values_mut().filter(lacks_mark).find(|copy| copy.due <= now)?;
+        copy.marking = Marking::Pending;
+        Some(PivotMark {
+            from: copy.from.clone(),
+            source: copy.from_source.clone(),
+            to: copy.to.image.clone(),
+        })
+    }
+
+    /// The result of [`Copies::poll_mark`].
+    pub fn mark_done(&mut self, now: Duration, image: &str, is_stored: bool) {
+        if let Some(copy) = self.0.get_mut(image) {
+            copy.marking = if is_stored { Marking::Stored } else { Marking::Missing };
+            copy.due = now + POLL;
+        }
+    }
+
     /// A block job of the domain has changed its state.
     pub fn wake(&mut self) {
-        self.0.values_mut().filter(|copy| copy.tries == 0).for_each(|copy| copy.due = Duration::ZERO);
+        for copy in self.0.values_mut().filter(|copy| copy.tries == 0 && !copy.is_final()) {
+            copy.due = Duration::ZERO;
+        }
     }
 
     /// When the copies want to be polled.

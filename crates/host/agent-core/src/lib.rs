@@ -30,6 +30,7 @@ mod transfer;
 
 pub use agent::Agent;
 pub use describe::{CONSOLE, Storage, domain, domain_name};
+pub use disk_copy::PivotMark;
 pub use isolation::{Closing, Contact, Isolation};
 pub use next::{Known, Next, Plugged, next};
 pub use renewals::{RenewalOutcome, Renewals};

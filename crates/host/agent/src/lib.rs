@@ -23,6 +23,7 @@ mod leave;
 mod metadata;
 mod networks;
 mod peers;
+mod pivot_marks;
 mod poll;
 mod record;
 mod run;

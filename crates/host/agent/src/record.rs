@@ -69,25 +69,33 @@ async fn open(client: &Local, object: &RadosObject) -> Result<Pool<Local>, Errno
     Ok(Pool { flags: OsdFlags::FULL_TRY, timeout: Some(REQUEST_TIMEOUT), ..pool })
 }
 
+/// Logs in at monitors as QEMU gets them.
+pub async fn connect(
+    conf: rados::Conf,
+    monitors: &[(String, u16)],
+) -> anyhow::Result<Result<Local, ConnectError>> {
+    let address = |(host, port): &(String, u16)| match host.parse() {
+        Ok(ip) => SocketAddr::new(ip, *port).to_string(),
+        Err(_) => format!("{host}:{port}"),
+    };
+    let monitors: Vec<String> = monitors.iter().map(address).collect();
+
+    conf.set("mon_host", &monitors.join(","))?;
+    conf.set("client_mount_timeout", &LOGIN_TIMEOUT.as_secs().to_string())?;
+    Ok(Local::connect(&conf).await)
+}
+
 /// Logs in at the monitors that the guests use.
 async fn log_in(
     ceph_conf: &Path,
     storage: &Storage,
     identity: Option<HostIdentity>,
 ) -> anyhow::Result<Result<Local, ConnectError>> {
-    let address = |(host, port): &(String, u16)| match host.parse() {
-        Ok(ip) => SocketAddr::new(ip, *port).to_string(),
-        Err(_) => format!("{host}:{port}"),
-    };
-    let monitors: Vec<String> = storage.monitors.iter().map(address).collect();
-
     let conf = match identity {
         Some(identity) => key::conf_as(ceph_conf, identity)?,
         None => key::conf(ceph_conf)?,
     };
-    conf.set("mon_host", &monitors.join(","))?;
-    conf.set("client_mount_timeout", &LOGIN_TIMEOUT.as_secs().to_string())?;
-    Ok(Local::connect(&conf).await)
+    connect(conf, &storage.monitors).await
 }
 
 impl RecordKeeper {

@@ -15,6 +15,7 @@ use crate::isolation::Isolation;
 use crate::metadata::MetadataService;
 use crate::networks::HostNetworks;
 use crate::peers::{PeerEvent, Peers, Sockets};
+use crate::pivot_marks::PivotMarks;
 use crate::poll::Poll;
 use crate::record::RecordKeeper;
 use crate::run_records::{self, RunRecords};
@@ -74,6 +75,7 @@ struct Shell {
     /// The cloud does not know yet that all guests have the host's identity.
     owes_identity: bool,
     peers: Peers,
+    marks: PivotMarks,
     pending: watch::Sender<PendingReport>,
 }
 
@@ -154,6 +156,10 @@ impl Shell {
                 Ok(Some(outcome)) => self.report(Report::Done(ticket, Ok(outcome))),
                 Err(e) => self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}"))))),
             }
+        }
+
+        while let Some((ticket, mark)) = self.agent.poll_mark() {
+            self.marks.submit(ticket, mark, self.storage.monitors.clone());
         }
 
         while let Some((ticket, migration, request)) = self.agent.poll_peer_request() {
@@ -359,6 +365,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         uefi: UefiStores::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         owes_identity: false,
         peers: peers.clone(),
+        marks: PivotMarks::new(flags.ceph_conf.clone()),
         pending: pending.clone(),
     };
 
@@ -437,6 +444,9 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
             Some(mut desired) = desired_receiver.recv() => {
                 consoles.send_replace(std::mem::take(&mut desired.consoles));
                 shell.set_desired(desired);
+            }
+            Some((ticket, is_stored)) = shell.marks.next() => {
+                shell.agent.mark_done(shell.began.elapsed(), ticket, is_stored);
             }
             Some(event) = peer_events.recv() => shell.peer_event(event),
             Some((server, to)) = browsers.recv() => shell.locate(server, to),

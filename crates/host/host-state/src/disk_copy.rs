@@ -1,7 +1,8 @@
 //! The copy of a disk to another image while its guest uses it: a host's part, and what it reports of it.
 //!
-//! The image that the cloud names has every write. So a guest whose disk may have switched stays paused until
-//! the cloud has taken the copy out of the desired state, and no guest of that server starts meanwhile.
+//! A guest whose disk has switched stays paused until the cloud has taken the copy out of the desired state,
+//! or the host has stored the *mark* of the pivot beside the old image. No guest of that server starts before
+//! the cloud knows which image has every write.
 
 use crate::source::DiskSource;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,19 @@ pub struct DiskCopy {
     pub source: Option<DiskSource>,
     /// How far the cloud lets it go.
     pub phase: Phase,
+    /// The cloud will heed a mark. From format level 5 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_mark: bool,
+}
+
+/// The mark of a host whose guest may write to the new image. It never replaces [`REFUSED`].
+pub const PIVOTED: &[u8] = b"pivoted";
+/// The mark of a cloud that keeps the old image. It never replaces [`PIVOTED`].
+pub const REFUSED: &[u8] = b"refused";
+
+/// The xattr with an attempt's mark. The object with the old image's id has it, so it ends with that image.
+pub fn mark_xattr(new_image: &str) -> Vec<u8> {
+    format!("loligo.pivot.{new_image}").into_bytes()
 }
 
 /// What the cloud has committed.
@@ -44,7 +58,7 @@ pub struct Report {
 pub enum Status {
     /// Little is left to copy.
     Converged,
-    /// Both images have every write, and the paused guest has the new one.
+    /// The guest has the new image, and that has every write.
     Pivoted,
     /// The copy has ended with its QEMU, or was cancelled.
     Interrupted,

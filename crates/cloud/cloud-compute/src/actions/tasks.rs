@@ -399,7 +399,9 @@ pub fn images(state: &State, s: &Server) -> Vec<(Location, bool)> {
             d.volume().is_some_and(|id| other_services::is_shared(state, id)),
         ))
     });
-    s.rescue.iter().map(|name| (state.storage().disks.pool.locate(name), false)).chain(disks).collect()
+    let rescue = s.rescue.iter().map(|name| state.storage().disks.pool.locate(name));
+    let copies = s.disks.iter().filter_map(|d| other_services::pivot_target(state, d));
+    rescue.chain(copies).map(|image| (image, false)).chain(disks).collect()
 }
 
 /// The images whose clients can only be this server's guests.

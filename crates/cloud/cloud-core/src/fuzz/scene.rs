@@ -459,7 +459,9 @@ impl Scene {
                     }
                     Effect::Own(CloudEffect::Job(JobTransition::Begin(number, spec))) if self.runs_jobs => {
                         let outcome = match spec {
-                            JobSpec::Volume(volume::VolumeJob::Sweep) => continue,
+                            JobSpec::Volume(
+                                volume::VolumeJob::Sweep | volume::VolumeJob::AwaitPivot { .. },
+                            ) => continue,
                             JobSpec::Image(image::ImageJob::Disk { needs_checksums: false, .. }) => {
                                 JobOutcome::Stored(Content {
                                     checksum: String::new(),

@@ -133,7 +133,12 @@ impl Store {
         };
 
         match job {
-            O::Copy { .. } | O::Tag { .. } | O::Manage { .. } | O::ManageSnapshot { .. } => {
+            O::Copy { .. }
+            | O::AwaitPivot { .. }
+            | O::RefusePivot { .. }
+            | O::Tag { .. }
+            | O::Manage { .. }
+            | O::ManageSnapshot { .. } => {
                 panic!("nothing moves here: {job:?}")
             }
             O::Sweep => return JobOutcome::Later(Duration::from_secs(300)),
@@ -216,6 +221,7 @@ fn target(job: &JobSpec) -> String {
         JobSpec::Disks(_) | JobSpec::Fence(_) | JobSpec::Dns(_) => panic!("there is no server here: {job:?}"),
         JobSpec::Volume(job) => match job {
             O::Sweep => "sweep".into(),
+            O::AwaitPivot { .. } | O::RefusePivot { .. } => panic!("nothing moves here: {job:?}"),
             O::Export { volume, .. } => format!("export {volume}"),
             O::Snapshot { snapshot, .. }
             | O::Unsnapshot { snapshot, .. }

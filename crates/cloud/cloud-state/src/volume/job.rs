@@ -184,6 +184,18 @@ pub enum VolumeJob {
         /// Which image it replaces.
         purpose: CopyPurpose,
     },
+    /// Look for the mark of a host that has switched a disk to its copy.
+    AwaitPivot {
+        volume: Location,
+        /// The new pool and image.
+        to: String,
+    },
+    /// See to it that no such mark can be stored any more, unless it is there.
+    RefusePivot {
+        volume: Location,
+        /// The new pool and image.
+        to: String,
+    },
     /// Make an image of the same pool a volume's.
     Manage {
         volume: Location,
@@ -231,6 +243,8 @@ impl VolumeJob {
             VolumeJob::Export { image, logins, .. } => (!logins.is_empty()).then_some(image),
             // No other image has a snapshot with this UUID.
             VolumeJob::Unsnapshot { .. } => None,
+            // They change no image, and no other attempt has the name of their mark.
+            VolumeJob::AwaitPivot { .. } | VolumeJob::RefusePivot { .. } => None,
             VolumeJob::Tag { .. } | VolumeJob::Manage { .. } | VolumeJob::Unbackup(_) | VolumeJob::Sweep => {
                 None
             }
@@ -249,6 +263,8 @@ impl VolumeJob {
             | VolumeJob::Revert { volume, .. }
             | VolumeJob::Replace { disk: volume, .. }
             | VolumeJob::Delete { volume }
+            | VolumeJob::AwaitPivot { volume, .. }
+            | VolumeJob::RefusePivot { volume, .. }
             | VolumeJob::Manage { volume, .. }
             | VolumeJob::ManageSnapshot { volume, .. }
             | VolumeJob::Snapshot { volume, .. }

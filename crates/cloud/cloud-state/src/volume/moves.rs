@@ -1,7 +1,9 @@
 //! The records of volumes that move to another pool, by a retype or a migration, or that are swapped.
 //!
 //! Invariant: the image that a volume's placement names has every write. A move works on another image, and
-//! the change that completes it swaps the two. So an attempt can be dropped at any time.
+//! the change that completes it swaps the two. So an attempt can be dropped at any time, unless it has a
+//! [`MarkState`]: its host may then have left a mark in the storage, and only the new image may have every
+//! write.
 
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
@@ -28,6 +30,19 @@ pub struct Move {
     pub failures: u32,
     /// Since when the cloud's own work for it fails.
     pub failing_since: Option<Timestamp>,
+    /// From the attempt's pivot on, and from format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<MarkState>,
+}
+
+/// What the cloud does about the mark by which a host lets its guest write to the new image.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum MarkState {
+    /// The host may store it, and the cloud looks for it.
+    Awaited,
+    /// The attempt has broken off, with this reason if it has failed. It completes all the same if the host's
+    /// mark comes before the cloud's refusal.
+    Refusing(Option<String>),
 }
 
 /// How far an attempt is. A number is that of the desired state of the volume's server: each start of its

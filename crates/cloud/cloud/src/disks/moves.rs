@@ -8,13 +8,35 @@ use super::volumes::{NewImage, change, share, snap_name, take};
 use super::{At, Fail, Stop, backups, build, check_snap_remains, open_at, with};
 use cloud_core::storage::Layout;
 use cloud_core::volume::{CopyPurpose, is_internal_snapshot};
-use rados_core::{Host, Pool};
-use rbd_core::{Image, Open, sync};
+use host_state::disk_copy::{PIVOTED, REFUSED, mark_xattr};
+use messages::OsdFlags;
+use rados_core::op::Cmp;
+use rados_core::{Host, Op, Pool};
+use rbd_core::{Image, Open, names, sync};
 use types::Errno;
 use types::rbd::snap_ns;
 
 /// Pieces that are in flight at a time.
 const AT_ONCE: usize = 4;
+
+/// True if a host has stored the mark of its pivot from `image` to the pool and image `to`.
+pub async fn has_pivoted<R: Host>(pool: &Pool<R>, image: &str, to: &str) -> Result<bool, Fail> {
+    match pool.get_xattr(names::id(image), &mark_xattr(to)).await {
+        Err(Errno::ENODATA) => Ok(false),
+        mark => Ok(mark.at(image)? == PIVOTED),
+    }
+}
+
+/// Keeps the host from storing that mark. False if the host was first.
+pub async fn refuse_pivot<R: Host>(pool: &Pool<R>, image: &str, to: &str) -> Result<bool, Fail> {
+    let pool = Pool { flags: OsdFlags::FULL_TRY, ..pool.clone() };
+    let xattr = mark_xattr(to);
+    let write = Op::write().assert_exists().cmp_xattr(&xattr, Cmp::Ne, PIVOTED).set_xattr(&xattr, REFUSED);
+    match pool.operate(names::id(image), write).await {
+        Err(Errno::ECANCELED) => Ok(false),
+        written => written.map(|_| true).at(image),
+    }
+}
 
 /// Fails while something holds the image that will be discarded, or may write to the one that is copied.
 async fn check_holders<R: Host>(

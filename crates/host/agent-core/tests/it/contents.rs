@@ -1,6 +1,8 @@
 //! [`Contents`]: which images of a volume have all its writes. A guest that runs is taken to write always.
 
+use crate::marks::Marks;
 use cloud_core::State;
+use cloud_core::volume::moves::pivot_target;
 use cloud_state::volume::Status;
 use std::collections::BTreeMap;
 
@@ -76,15 +78,18 @@ impl Contents {
         }
     }
 
-    /// The image that the cloud names for a volume has every write.
-    pub fn check(&self, state: &State) {
+    /// The image that the cloud names for a volume has every write, or else the one that a mark names for its
+    /// move.
+    pub fn check(&self, state: &State, marks: &Marks) {
         let has_moved =
             |id| state.volume.moves.get(id).is_some() || state.volume.move_results.get(id).is_some();
 
         // One in error may have been deleted before its status was reset.
         let at_rest = state.volume.volumes.iter().filter(|v| v.task.is_none() && v.status != Status::Error);
         for v in at_rest.filter(|v| has_moved(&v.id)) {
-            let image = state.volume.location(&v.id).expect("it has a backend").to_string();
+            let marked = pivot_target(state, &v.id).filter(|to| marks.has_pivoted(&to.to_string()));
+            let image =
+                marked.or_else(|| state.volume.location(&v.id)).expect("it has a backend").to_string();
             assert!(self.is_current(&image), "lost writes: volume {} is {image}, which lacks some", v.id);
         }
     }

@@ -14,6 +14,7 @@ mod identities;
 mod iscsi;
 mod isolation;
 mod ledger;
+mod marks;
 mod members;
 mod migrations;
 mod partial_failures;

@@ -385,6 +385,12 @@ impl Run {
 
         let any = self.w.rng.index(HOSTS);
         let host = (0..HOSTS).find(|n| pivots(&self.w, *n)).unwrap_or(any);
+
+        // The host loses the cloud, and has to go on by a mark.
+        if self.w.rng.one_in(3) {
+            self.w.hosts[host].cut_until = self.w.now + self.w.rng.up_to(CUT_MAX);
+        }
+
         for _ in 0..self.w.rng.range(1, 3) {
             let steps = self.w.rng.below(10);
             let fault = self.w.rng.below(16);
@@ -733,6 +739,9 @@ impl Run {
         let fences = self.w.fences.events.iter().filter(|line| line.contains(r#""fence""#)).count();
         let mut outcomes = self.moves;
         outcomes.insert("fences".to_owned(), fences as u64);
+        let [marked, refused] = self.w.marks.counts();
+        outcomes.insert("pivots marked".to_owned(), marked as u64);
+        outcomes.insert("pivots refused".to_owned(), refused as u64);
         let is_by_identity = |line: &&String| line.contains(r#""fence""#) && line.contains(r#""identity""#);
         outcomes.insert(
             "fences by identity".to_owned(),

@@ -118,12 +118,30 @@ impl Scene {
         until(&mut self.w, |w| disks(w).iter().any(|d| d.copy.as_ref().is_some_and(|c| c.phase == phase)));
     }
 
-    /// Goes on until the disk has switched, and the cloud cannot hear of it.
+    /// Goes on until the disk has switched, and neither the cloud nor the storage can hear of it.
     pub fn until_pivot(&mut self) {
+        self.w.marks.are_held = true;
         self.until_phase(Phase::Pivot);
         self.w.hosts[0].cut_until = Duration::MAX;
         let id = self.server.clone();
         until(&mut self.w, |w| w.domains(0)[&id].disks.keys().any(|image| image.starts_with("fast/")));
+    }
+
+    /// Goes on until the guest writes to the new image. The cloud is down then, and knows nothing of that.
+    pub fn until_resumed_without_cloud(&mut self) {
+        self.until_pivot();
+        self.w.members.kill(0, Duration::from_secs(3600));
+        self.w.marks.are_held = false;
+        self.w.run(15);
+        assert_eq!(copies(&self.w, &self.server), [(0, Running)]);
+        assert!(self.w.check_writers().iter().any(|image| image.starts_with("fast/")));
+    }
+
+    /// The cloud returns, and the storage answers none of its jobs for some time.
+    pub fn restart_cloud_without_storage(&mut self) {
+        self.w.stalled = self.w.now + Duration::from_secs(20);
+        self.w.members.restart(0);
+        self.w.run(5);
     }
 
     /// The move ends so, one image remains, and a guest that runs has it.
@@ -322,7 +340,7 @@ fn a_server_that_starts_during_the_clouds_copy_loses_no_write() {
 }
 
 #[test]
-fn a_guest_stays_paused_until_the_cloud_has_recorded_the_pivot() {
+fn a_guest_stays_paused_until_the_cloud_or_the_storage_has_recorded_the_pivot() {
     let mut s = Scene::attached();
     s.action(retype("fast"));
     s.until_pivot();
@@ -337,6 +355,111 @@ fn a_guest_stays_paused_until_the_cloud_has_recorded_the_pivot() {
     s.w.revive(0);
     s.ends("success", "fast");
     assert_eq!(copies(&s.w, &s.server), [(0, Running)]);
+}
+
+#[test]
+fn a_guest_runs_on_without_the_cloud_and_its_move_completes_by_the_mark() {
+    let mut s = Scene::attached();
+    let boots = s.w.boots;
+    s.action(retype("fast"));
+    s.until_resumed_without_cloud();
+
+    // The host stays cut off.
+    s.w.members.restart(0);
+    s.ends("success", "fast");
+    assert_eq!((s.w.boots, copies(&s.w, &s.server)), (boots, vec![(0, Running)]));
+}
+
+#[test]
+fn a_guest_whose_pivot_fails_runs_on_without_the_cloud() {
+    let mut s = Scene::attached();
+    s.action(retype("fast"));
+    s.until_phase(Phase::Pivot);
+    s.w.hosts[0].cut_until = Duration::MAX;
+    let server = s.server.clone();
+    until(&mut s.w, |w| copies(w, &server) == [(0, Paused)]);
+    s.w.hosts[0].fake.fail_copies();
+    s.w.run(15);
+    assert_eq!(copies(&s.w, &s.server), [(0, Running)]);
+    assert!(!s.w.check_writers().iter().any(|image| image.starts_with("fast/")));
+
+    s.w.hosts[0].cut_until = Duration::ZERO;
+    s.ends("success", "fast");
+    assert_eq!(s.w.marks.counts(), [0, 1]);
+}
+
+/// The guest writes to the new image, and its host dies before the cloud is back. Then this happens.
+fn lose_host_after_mark(then: &str, plant: fn(&mut World)) {
+    let mut s = Scene::attached();
+    plant(&mut s.w);
+    s.action(retype("fast"));
+    s.until_resumed_without_cloud();
+    s.w.power_cut(0);
+    s.restart_cloud_without_storage();
+
+    if then.contains("cancel") {
+        assert_eq!(s.action(json!({"os-reset_status": {"migration_status": "error"}})), 202);
+    }
+    if then.contains("boot") {
+        s.w.hosts[0].cut_until = Duration::ZERO;
+        s.w.revive(0);
+    } else {
+        force_down(&mut s.w, 0, true);
+    }
+    if then.contains("evacuate") {
+        s.server_action(json!({"evacuate": {}}));
+    }
+    if then.contains("delete") {
+        s.w.ok(Delete, &format!("/compute/v2.1/servers/{}", s.server), Value::Null);
+    }
+
+    s.ends("success", "fast");
+    if !then.contains("delete") {
+        let host = usize::from(then.contains("evacuate"));
+        let server = s.server.clone();
+        until(&mut s.w, |w| copies(w, &server).contains(&(host, Running)));
+    }
+}
+
+#[test]
+fn no_write_to_the_new_image_is_lost_with_a_host_that_the_cloud_has_not_heard() {
+    for then in ["boot", "evacuate", "delete", "cancel, boot", "cancel, evacuate"] {
+        lose_host_after_mark(then, |_| {});
+    }
+}
+
+#[test]
+#[should_panic(expected = "lost writes")]
+fn a_cloud_that_overlooks_the_mark_is_found() {
+    lose_host_after_mark("boot", |w| w.marks.refuses_blindly = true);
+}
+
+#[test]
+fn a_mark_that_comes_after_the_refusal_lets_no_guest_go_on() {
+    let mut s = Scene::attached();
+    s.action(retype("fast"));
+    s.until_pivot();
+    force_down(&mut s.w, 0, true);
+    s.server_action(json!({"evacuate": {}}));
+    until(&mut s.w, |w| w.marks.counts() == [0, 1]);
+
+    s.w.marks.are_held = false;
+    s.w.run(15);
+    assert!(copies(&s.w, &s.server).contains(&(0, Paused)));
+    s.ends("success", "fast");
+}
+
+#[test]
+fn the_guest_of_a_deleted_server_loses_the_new_image_too() {
+    let mut s = Scene::attached();
+    s.action(retype("fast"));
+    s.until_resumed_without_cloud();
+    s.restart_cloud_without_storage();
+    force_down(&mut s.w, 0, true);
+    s.w.ok(Delete, &format!("/compute/v2.1/servers/{}", s.server), Value::Null);
+
+    s.until("status", "available");
+    assert!(s.w.fenced.iter().any(|image| image.starts_with("fast/")));
 }
 
 #[test]

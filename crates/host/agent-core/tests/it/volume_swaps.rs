@@ -181,6 +181,31 @@ fn a_host_that_dies_after_the_pivot_leaves_the_server_its_old_volume_until_the_n
 }
 
 #[test]
+fn the_new_volume_has_the_writes_of_a_server_that_is_deleted_before_the_cloud_hears_of_the_pivot() {
+    for has_resumed in [false, true] {
+        let mut swap = Swap::begun();
+        let s = &mut swap.s;
+        let kept = json!({"volumeAttachment": {"volumeId": s.volume, "delete_on_termination": false}});
+        let path = format!("{}/{}", s.attachments(), s.volume);
+        assert_eq!(s.w.call(Put, &path, "compute", "85", &kept).status, 202);
+
+        let first_image = image(&s.w, &swap.new);
+        if has_resumed {
+            s.until_resumed_without_cloud();
+            s.restart_cloud_without_storage();
+        } else {
+            s.until_pivot();
+        }
+        force_down(&mut s.w, 0, true);
+        s.w.ok(Delete, &format!("/compute/v2.1/servers/{}", s.server), Value::Null);
+
+        swap.await_end();
+        assert_eq!(swap.statuses(), ["available"; 2]);
+        assert_eq!(image(&swap.s.w, &swap.new) != first_image, has_resumed);
+    }
+}
+
+#[test]
 fn a_swap_that_fails_or_is_cancelled_leaves_both_volumes_as_they_were() {
     let mut swap = Swap::begun();
     while !swap.s.w.state().unwrap().volume.swaps.is_empty() {

@@ -6,6 +6,7 @@ use crate::contents::Contents;
 use crate::faults::Faults;
 use crate::fences::{self, AddressReport, Fences};
 use crate::ledger::Ledger;
+use crate::marks::Marks;
 use crate::members::{self, MemberEvent, Members};
 use crate::peers::{Delivery, Peers};
 use crate::records::{self, Record};
@@ -54,7 +55,7 @@ pub struct Host {
     /// As [`AgentReport::has_booted`].
     has_booted: bool,
     /// It stays so until the cloud is in reach, as TCP repeats a lost packet.
-    is_heartbeat_due: bool,
+    pub is_heartbeat_due: bool,
     pub faults: Faults,
     pub record: Record,
     pub fake: Fake,
@@ -63,7 +64,7 @@ pub struct Host {
     /// What its last agent has saved since the host has booted.
     run_records: BTreeMap<String, RunRecord>,
     /// How often its agent was started.
-    starts: u64,
+    pub starts: u64,
     /// Its agent does not reach the cloud before this time.
     pub cut_until: Duration,
     /// The last desired state that it got. After a restart its version is empty.
@@ -73,7 +74,7 @@ pub struct Host {
     /// The request that waits for another state.
     pub waits: Option<u64>,
     /// The request that has no response yet, and the report in it.
-    report_in_flight: Option<(u64, AgentReport)>,
+    pub report_in_flight: Option<(u64, AgentReport)>,
     sequence: Sequence,
     pub facts: Facts,
     pub facts_reported: bool,
@@ -127,6 +128,7 @@ pub struct World {
     pub targets: crate::iscsi::Targets,
     writers: Writers,
     pub contents: Contents,
+    pub marks: Marks,
     /// Only for tests that tell it what owners ask for.
     pub ledger: Option<Ledger>,
     /// How often an agent has given the command to start a guest.
@@ -147,7 +149,7 @@ pub struct World {
     /// The term of the last leader that has started a job.
     jobs_term: u64,
     /// Requests without an answer, each with its member.
-    pending: BTreeMap<u64, usize>,
+    pub pending: BTreeMap<u64, usize>,
     pub answers: BTreeMap<u64, Answer>,
     last: u64,
     pub admin: String,
@@ -195,6 +197,7 @@ impl World {
             targets: Default::default(),
             writers: Writers::default(),
             contents: Contents::default(),
+            marks: Marks::default(),
             ledger: None,
             boots: 0,
             rollbacks: 0,
@@ -602,7 +605,7 @@ impl World {
             }
         }
 
-        self.state().into_iter().for_each(|state| self.contents.check(state));
+        self.state().into_iter().for_each(|state| self.contents.check(state, &self.marks));
         images
     }
 
@@ -665,6 +668,8 @@ impl World {
                 self.volumes.insert(volume_id(to).to_owned(), size);
                 self.contents.end_copy(to.to_string());
             }
+            Job::Volume(volume::VolumeJob::AwaitPivot { to, .. }) => return self.marks.look(to),
+            Job::Volume(volume::VolumeJob::RefusePivot { to, .. }) => return self.marks.refuse(to),
             Job::Volume(volume::VolumeJob::Extend { volume, size, .. }) => {
                 let Some(gib) = self.volumes.get_mut(volume_id(volume)) else {
                     return JobOutcome::Failed { why: format!("{volume} is not there"), again: false };
@@ -756,7 +761,7 @@ impl World {
             }
         }
 
-        let Some(mut agent) = self.hosts[n].agent.take() else { return };
+        let Some(mut agent) = self.hosts[n].agent.take() else { return self.store_marks(n, None) };
         reports.into_iter().for_each(|r| agent.report(agents_now, r));
         let is_connected = self.reaches_cloud(n);
         let is_listening = is_connected && !self.hosts[n].has_booted;
@@ -765,6 +770,7 @@ impl World {
         }
 
         self.exchange(n, &mut agent);
+        self.store_marks(n, Some(&mut agent));
         while let Some((ticket, command)) = agent.poll_command() {
             self.boots += u64::from(matches!(command, VirtCommand::Start(_)));
             self.hosts[n].fake.submit(now, ticket, command);

@@ -164,6 +164,8 @@ impl Storage {
             | VolumeJob::Extend { .. }
             | VolumeJob::Manage { .. }
             | VolumeJob::ManageSnapshot { .. }
+            | VolumeJob::AwaitPivot { .. }
+            | VolumeJob::RefusePivot { .. }
             | VolumeJob::Sweep => {}
         }
         Some(())

@@ -1,0 +1,80 @@
+//! [`PivotMarks`]: stores that a disk has switched to its copy, so that its guest needs no cloud.
+
+use crate::{key, record};
+use agent_core::PivotMark;
+use anyhow::Context;
+use host_state::disk_copy::{PIVOTED, REFUSED, mark_xattr};
+use host_state::source::DiskSource;
+use libvirt::core::Ticket;
+use rados::op::Cmp;
+use rados::{Op, OsdFlags, Pool};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+/// For the login and the write together.
+const TIMEOUT: Duration = Duration::from_secs(40);
+
+/// The marks that are on their way.
+pub struct PivotMarks {
+    /// Without one the host has no real guests, and stores none.
+    ceph_conf: Option<PathBuf>,
+    tasks: JoinSet<(Ticket, bool)>,
+}
+
+/// It logs in as the guest did for the old image. The host's own key may not reach that pool.
+async fn store(ceph_conf: &Path, own_monitors: &[(String, u16)], mark: &PivotMark) -> anyhow::Result<()> {
+    let (conf, monitors) = match &mark.source {
+        None => (key::conf(ceph_conf)?, own_monitors),
+        Some(DiskSource::Rbd(rbd)) => {
+            let conf = rados::Conf::new(&format!("client.{}", rbd.user), "ceph")?;
+            if rbd.cluster.is_none() {
+                conf.read_file(Some(&ceph_conf.display().to_string()))?;
+            }
+            conf.set("key", &rbd.key.0)?;
+            (conf, rbd.cluster.as_ref().map_or(own_monitors, |cluster| &cluster.monitors))
+        }
+        Some(DiskSource::Iscsi(_)) => anyhow::bail!("the disk is attached by iSCSI"),
+    };
+    let client = record::connect(conf, monitors).await??;
+
+    let (pool, image) = mark.from.split_once('/').context("the image has no pool")?;
+    let pool = Pool { flags: OsdFlags::FULL_TRY, ..Pool::open(client, pool).await? };
+    let xattr = mark_xattr(&mark.to);
+    let write = Op::write().assert_exists().cmp_xattr(&xattr, Cmp::Ne, REFUSED).set_xattr(&xattr, PIVOTED);
+    pool.operate(format!("rbd_id.{image}"), write).await?;
+    Ok(())
+}
+
+impl PivotMarks {
+    pub fn new(ceph_conf: Option<PathBuf>) -> PivotMarks {
+        PivotMarks { ceph_conf, tasks: JoinSet::new() }
+    }
+
+    /// `monitors` are those of the cloud's own cluster.
+    pub fn submit(&mut self, ticket: Ticket, mark: PivotMark, monitors: Vec<(String, u16)>) {
+        let ceph_conf = self.ceph_conf.clone();
+        self.tasks.spawn_local(async move {
+            let Some(ceph_conf) = ceph_conf else { return (ticket, false) };
+            let stored = timeout(TIMEOUT, store(&ceph_conf, &monitors, &mark)).await;
+            let result = stored.context("the storage does not answer").and_then(|result| result);
+
+            let PivotMark { from, to, .. } = mark;
+            match &result {
+                Ok(()) => {
+                    tracing::info!("the storage knows that {from} has moved to {to}; its guest goes on")
+                }
+                Err(e) => {
+                    tracing::warn!("the guest of {from} waits, as its move to {to} is not stored: {e:#}")
+                }
+            }
+            (ticket, result.is_ok())
+        });
+    }
+
+    /// The next mark that has ended, with true if it is stored. `None` at once if none is on its way.
+    pub async fn next(&mut self) -> Option<(Ticket, bool)> {
+        Some(self.tasks.join_next().await?.expect("no task is cancelled or panics"))
+    }
+}
