@@ -1,6 +1,7 @@
 //! [`Backends`]: `[backends.NAME]` of the file, each with Cinder's options. The cloud checks those.
 
 use crate::files;
+use core::net::{IpAddr, Ipv4Addr};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
@@ -9,6 +10,10 @@ const CEPH_CONF: &str = "rbd_ceph_conf";
 const KEYRING: &str = "rbd_keyring_conf";
 const POOL: &str = "rbd_pool";
 const USER: &str = "rbd_user";
+const PORTAL: &str = "target_ip_address";
+const SECONDARY_PORTALS: &str = "target_secondary_ip_addresses";
+/// The cloud takes no more.
+const SECONDARY_PORTALS_MAX: usize = 15;
 /// The backend that a cloud comes with.
 const DEFAULT: &str = "ceph";
 
@@ -62,6 +67,12 @@ fn complete(name: &str, table: toml::Table) -> Result<BTreeMap<String, String>, 
     }
 }
 
+fn uses_our_gateways(options: &BTreeMap<String, String>) -> bool {
+    let is_iscsi = options.get("target_protocol").is_some_and(|text| text.eq_ignore_ascii_case("iscsi"));
+    let has_gateways = is_iscsi || options.contains_key(PORTAL);
+    has_gateways && !options.contains_key(CEPH_CONF) && !options.contains_key("iscsi_user")
+}
+
 /// Reads the file's table.
 pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Backends>, D::Error> {
     let one = |(name, table): (String, toml::Table)| {
@@ -89,12 +100,27 @@ impl Backends {
 
     /// The keyrings of the backends that use the deployed iSCSI gateways. The cloud needs their key, too.
     pub fn keyrings_for_iscsi(&self) -> impl Iterator<Item = &String> {
-        let uses_ours = |options: &&BTreeMap<String, String>| {
-            options.contains_key("target_ip_address")
-                && !options.contains_key(CEPH_CONF)
-                && !options.contains_key("iscsi_user")
-        };
-        self.0.values().filter(uses_ours).map(|options| &options[KEYRING])
+        self.0.values().filter(|options| uses_our_gateways(options)).map(|options| &options[KEYRING])
+    }
+
+    /// Gives those backends the gateways' shared address as their portal, and the gateways' own as further
+    /// ones, unless they name their own. Returns the backends whose portal is a single gateway.
+    pub fn use_shared_address(&mut self, shared: Ipv4Addr, gateways: &[IpAddr]) -> Vec<String> {
+        let shared = shared.to_string();
+        let gateways: Vec<String> = gateways.iter().map(IpAddr::to_string).collect();
+        let secondary = gateways[..gateways.len().min(SECONDARY_PORTALS_MAX)].join(",");
+
+        let mut of_one_gateway = Vec::new();
+        for (name, options) in self.0.iter_mut().filter(|(_, options)| uses_our_gateways(options)) {
+            let portal = options.entry(PORTAL.into()).or_insert_with(|| shared.clone());
+            if gateways.contains(portal) {
+                of_one_gateway.push(name.clone());
+            } else if *portal == shared {
+                options.entry(SECONDARY_PORTALS.into()).or_insert_with(|| secondary.clone());
+            }
+        }
+
+        of_one_gateway
     }
 
     /// The files of the working folder that they need.

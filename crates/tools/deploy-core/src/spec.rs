@@ -142,6 +142,9 @@ pub struct Spec {
     /// The pools whose images the iSCSI gateways may open. The role `iscsi` requires this key.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,
+    /// A free address in the subnet of the iSCSI gateways. This virtual IP moves to a gateway that works. See
+    /// `docs/storage/iscsi.md#with-deploy`.
+    pub iscsi_address: Option<Ipv4Addr>,
     /// The settings of NFS.
     pub nfs: Option<Nfs>,
     /// The settings of the S3 gateways.
@@ -265,6 +268,7 @@ impl Spec {
         if spec.iscsi_pools.is_empty() != spec.with(Role::Iscsi).next().is_none() {
             return Err("the role \"iscsi\" and iscsi_pools, the pools of its images, need each other".into());
         }
+        spec.check_iscsi_address()?;
 
         for (name, host) in &spec.hosts {
             overlaps::check(&host.osds).map_err(|why| format!("hosts.{name}.osds: {why}"))?;
@@ -322,6 +326,24 @@ impl Spec {
             }
             _ => Ok(spec),
         }
+    }
+
+    fn check_iscsi_address(&self) -> Result<(), String> {
+        let Some(ip) = self.iscsi_address else { return Ok(()) };
+        if self.with(Role::Iscsi).next().is_none() {
+            return Err("iscsi_address needs a host with the role \"iscsi\"".into());
+        }
+        if ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || ip.is_broadcast() {
+            return Err(format!("iscsi_address {ip} is no address that initiators can reach"));
+        }
+
+        let of_nfs = self.nfs.as_ref().and_then(|nfs| nfs.address);
+        let is_a_hosts = self.hosts.values().any(|host| host.address == Some(ip.into()));
+        if is_a_hosts || [self.cloud_address, of_nfs].contains(&Some(ip)) {
+            return Err(format!("iscsi_address {ip} is not free: a host, the cloud or NFS has it"));
+        }
+
+        Ok(())
     }
 
     /// Refuses a second host that listens at the address of a monitor or a cloud node. Gateways may share an

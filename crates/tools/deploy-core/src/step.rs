@@ -12,7 +12,7 @@ use crate::files;
 use crate::openid::OpenId;
 use crate::proxy::Proxy;
 use crate::reserved::Reservation;
-use core::net::{IpAddr, SocketAddr, SocketAddrV4};
+use core::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use steward_core::Described;
@@ -136,6 +136,8 @@ pub enum Step {
     IscsiUser(Vec<String>),
     /// Starts the iSCSI gateway at an address.
     StartIscsi(IpAddr),
+    /// The same, and lets it hold the gateways' shared address.
+    StartSharingIscsi(IpAddr, Ipv4Addr),
     /// Makes the NFS cluster with this id at an address, and fetches the key of its daemons.
     PrepareNfs(String, SocketAddrV4),
     /// Installs Ganesha, and starts that cluster's daemon. It accepts probes at an address.
@@ -258,7 +260,7 @@ impl Step {
             Step::FoundMon(_) | Step::JoinMon(..) => vec![files::MON.into()],
             Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
-            Step::StartIscsi(_) => vec![files::ISCSI.into()],
+            Step::StartIscsi(_) | Step::StartSharingIscsi(..) => vec![files::ISCSI.into()],
             Step::StartNfs(..) => vec![files::NFS.into()],
             Step::StartS3(..) => vec![files::S3.into()],
             Step::ServeDisks(host, true) => vec![files::disk_keyring(host)],
@@ -354,6 +356,9 @@ impl fmt::Display for Step {
             Step::LimitS3(flags) => write!(f, "set S3's limits: {}", flags.join(" ")),
             Step::JoinS3(endpoint) => write!(f, "put {endpoint} into the cloud's catalog"),
             Step::StartIscsi(at) => write!(f, "run the iSCSI gateway at {at}"),
+            Step::StartSharingIscsi(at, shared) => {
+                write!(f, "run the iSCSI gateway at {at}, with the shared address {shared}")
+            }
             Step::StartDashboard(_, at) => write!(f, "serve the web page at {at}"),
             Step::StopDashboard(_) => write!(f, "serve no web page"),
             Step::StartSteward(_) => write!(f, "run the steward"),

@@ -226,7 +226,19 @@ impl Planner<'_> {
 
         for (name, host) in spec.with(Role::Iscsi) {
             let address = self.address(name, host.address)?;
-            self.alone(name, Step::StartIscsi(address))?;
+            let Some(shared) = spec.iscsi_address else {
+                self.alone(name, Step::StartIscsi(address))?;
+                continue;
+            };
+
+            if self.world.host(name)?.package == Package::Other {
+                return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(name));
+            }
+            if address == shared {
+                let why = format!("{shared} is its own address, and cannot move to another host");
+                return Err(Failure::new(why, "set a free iscsi_address").on(name));
+            }
+            self.alone(name, Step::StartSharingIscsi(address, shared))?;
         }
 
         Ok(())

@@ -88,7 +88,7 @@ impl<'w> Planner<'w> {
         let shared = spec.cloud_address.map(|ip| SocketAddr::new(ip.into(), CLOUD_PORT));
         self.alone(first, Step::ShareAddress(shared))?;
         if let Some(backends) = &spec.backends {
-            self.backends(first, backends)?;
+            self.backends(spec, first, backends.clone())?;
         }
         self.designate(spec)?;
         self.sign_on(spec)?;
@@ -189,12 +189,24 @@ impl<'w> Planner<'w> {
         self.alone(member, Step::Reserve(all))
     }
 
-    fn backends(&mut self, member: &str, backends: &Backends) -> Result<(), Failure> {
+    fn backends(&mut self, spec: &Spec, member: &str, mut backends: Backends) -> Result<(), Failure> {
+        if let Some(shared) = spec.iscsi_address {
+            let gateways = spec.with(Role::Iscsi).map(|(name, host)| self.address(name, host.address));
+            let gateways = gateways.collect::<Result<Vec<_>, _>>()?;
+            for name in backends.use_shared_address(shared, &gateways) {
+                let text = format!(
+                    "backend {name} names one gateway, so its servers wait while that is down. Remove its \
+                     target_ip_address, or set it to {shared}"
+                );
+                self.warn(member, text);
+            }
+        }
+
         if let Some(file) = backends.files().iter().find(|file| !self.files.contains(*file)) {
             let next = "copy it from the other cluster into the working folder";
             return Err(Failure::new(format!("a backend names {file}, which is not here"), next));
         }
-        self.alone(member, Step::ApplyBackends(backends.clone()))
+        self.alone(member, Step::ApplyBackends(backends))
     }
 
     fn check_address(&self, host: &str, key: &str, address: IpAddr) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 
 mod client_lib;
 mod drives;
+mod iscsi;
 mod osds;
 
 use deploy_core::conf::Conf;
@@ -476,28 +477,6 @@ fn s3_gateways_come_and_go_with_their_role() {
 
     host(&mut world, "a").daemons.push((Daemon::S3, State::Running));
     has_in_order(&apply(&world, SPEC), &["a: retire s3"]);
-}
-
-#[test]
-fn iscsi_gateways_come_and_go_with_their_role_and_are_upgraded_after_the_osds() {
-    let mut world = running();
-    let with_role = SPEC.replacen("'mon'", "'mon', 'iscsi'", 2);
-    let steps =
-        ["use the pools one, two", "a: run the iSCSI gateway at 10.0.0.0", "b: run the iSCSI gateway"];
-    has_in_order(&apply(&world, &format!("iscsi_pools = ['two', 'one']\n{with_role}")), &steps);
-
-    for bad in [
-        with_role.clone(),
-        format!("iscsi_pools = ['one']\n{SPEC}"),
-        format!("iscsi_pools = ['a, allow *']\n{with_role}"),
-    ] {
-        assert!(Spec::parse(&bad).unwrap_err().contains("iscsi_pools"), "{bad}");
-    }
-
-    host(&mut world, "a").daemons.push((Daemon::Iscsi, State::Running));
-    has_in_order(&apply(&world, SPEC), &["a: retire iscsi"]);
-    world.hosts.values_mut().flatten().for_each(|host| host.package = Package::Other);
-    has_in_order(&plan(&world, |p| p.upgrade()), &["restart osd.2", "restart iscsi"]);
 }
 
 #[test]

@@ -3,11 +3,11 @@
 use super::cloud::run_with;
 use super::cluster::Ceph;
 use super::system::{exists, give, in_memory, put, read_trimmed};
-use super::units;
+use super::{shared_address, units};
 use crate::wire::Files;
 use deploy_core::{Daemon, files};
 use std::fs::DirBuilder;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt;
 
 /// The pool of exports, as `loligo iscsi` has it by default. It holds one object, and one for each gateway.
@@ -46,8 +46,17 @@ pub fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> 
     run_with(daemon, flags, None)
 }
 
-pub fn start_iscsi(at: IpAddr, keyring: &str) -> anyhow::Result<()> {
-    start(&Daemon::Iscsi, keyring, &format!("--listen={at}"))
+pub fn start_iscsi(at: IpAddr, shared: Option<Ipv4Addr>, keyring: &str) -> anyhow::Result<()> {
+    let mut flags = format!("--listen={at}");
+    match shared {
+        Some(shared) => {
+            shared_address::permit(&Daemon::Iscsi)?;
+            flags += &format!(" --shared-address={shared}");
+        }
+        None => shared_address::forbid(&Daemon::Iscsi)?,
+    }
+
+    start(&Daemon::Iscsi, keyring, &flags)
 }
 
 pub fn prepare_s3(data_pool: Option<&str>) -> anyhow::Result<Files> {

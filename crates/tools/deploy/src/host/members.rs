@@ -1,7 +1,7 @@
 //! The cloud's members: `loligo cloud member`, `join` and `address` on the package's folder.
 
-use super::system::{TIMEOUT, exists, in_memory, put, read_output, read_trimmed, run, wait};
-use super::{setup, units};
+use super::system::{TIMEOUT, exists, in_memory, read_output, read_trimmed, run, wait};
+use super::{shared_address, units};
 use crate::package::THIS_PROGRAM;
 use crate::wire::Files;
 use anyhow::{Context, ensure};
@@ -9,9 +9,6 @@ use deploy_core::{Daemon, files};
 use serde_json::Value;
 use std::fs;
 use std::net::SocketAddr;
-
-const CAPABILITIES_FILE: &str = "/etc/systemd/system/loligo-cloud.service.d/shared-address.conf";
-const CAPABILITIES: &str = "[Service]\nAmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW\n";
 
 fn home() -> String {
     units::home(&Daemon::Cloud)
@@ -127,14 +124,7 @@ pub fn join(text: &str) -> anyhow::Result<()> {
 
 /// Gives the member what it needs to hold the shared address.
 pub fn permit_address() -> anyhow::Result<()> {
-    setup::apt_install(&["iproute2"])?;
-    if !read_trimmed(CAPABILITIES_FILE).is_ok_and(|text| text == CAPABILITIES.trim()) {
-        // It stops first, so it never runs without what the file says.
-        units::stop(&Daemon::Cloud)?;
-        put(CAPABILITIES_FILE, CAPABILITIES, 0o644, "root")?;
-        run(&["systemctl", "daemon-reload"])?;
-    }
-
+    shared_address::permit(&Daemon::Cloud)?;
     units::start(&Daemon::Cloud)?;
     units::await_serving(&Daemon::Cloud)
 }

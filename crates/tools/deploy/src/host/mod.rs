@@ -27,6 +27,7 @@ mod reboot;
 mod records;
 mod secrets;
 mod setup;
+mod shared_address;
 mod smart;
 mod steward;
 mod system;
@@ -102,7 +103,10 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::SwitchMds(name, to) => mds::switch(name, *to)?,
         Step::CheckFileSystems => Ceph::admin()?.check_file_systems()?,
         Step::IscsiUser(pools) => given = gateways::make_iscsi_user(pools)?,
-        Step::StartIscsi(at) => gateways::start_iscsi(*at, file(files::ISCSI)?)?,
+        Step::StartIscsi(at) => gateways::start_iscsi(*at, None, file(files::ISCSI)?)?,
+        Step::StartSharingIscsi(at, shared) => {
+            gateways::start_iscsi(*at, Some(*shared), file(files::ISCSI)?)?
+        }
         Step::PrepareNfs(id, at) => given = nfs::prepare(id, *at)?,
         Step::StartNfs(id, monitor) => nfs::start(id, *monitor, file(files::NFS)?)?,
         Step::PrepareS3(data_pool) => given = gateways::prepare_s3(data_pool.as_deref())?,
