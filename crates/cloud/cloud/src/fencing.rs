@@ -114,7 +114,7 @@ impl Leadership {
     }
 
     /// A user's client, once it is recorded and those of former leaders are blocklisted.
-    pub async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
+    async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
         self.ceph().check_silent(account)?;
         let client = self.fencing.ownership.client(account).await?;
         let recorded = self.fencing.recorded.borrow_mut().entry(account.clone()).or_default().clone();
@@ -131,6 +131,13 @@ impl Leadership {
         Ok(client)
     }
 
+    /// The same for work in a pool.
+    pub async fn client_for(&self, pool: &CephPool) -> Result<Rc<Client>, Fail> {
+        let client = self.client(&pool.account).await?;
+        self.fencing.ownership.enter(pool, &client).await?;
+        Ok(client)
+    }
+
     /// Does a job's work as a user, such as changing the blocklist. The monitors take that from a blocklisted
     /// client, too. So the storage must first confirm that this cloud is not superseded.
     pub async fn run_as<T, F>(
@@ -142,7 +149,7 @@ impl Leadership {
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
-        self.fencing.ownership.confirm().await?;
+        self.fencing.ownership.confirm_in(&account.cluster).await?;
         self.client(account).await?.connection.run(work).await
     }
 
@@ -171,7 +178,7 @@ impl Leadership {
     {
         let mut clients = Vec::new();
         for pool in pools {
-            clients.push(self.client(&pool.account).await?);
+            clients.push(self.client_for(pool).await?);
         }
 
         let clients: Vec<&Client> = clients.iter().map(Rc::as_ref).collect();

@@ -2,22 +2,27 @@
 //! restored or recovered, and finds out when this member is one of them.
 //!
 //! The record lies in the pool of images, which no compute host may write. There is none below format level
-//! 3, and none for a cloud that has no such pool.
+//! 3, and none for a cloud that has no such pool. From level 5 on, each other pool has a [`PoolRecord`].
 
 use crate::ceph::{Ceph, Client};
 use crate::disks::{At, Fail};
 use crate::requests::Requests;
 use bytes::Bytes;
 use cloud_core::members::ownership::{OwnerRecord, Superseded};
+use cloud_core::members::pool_record::PoolRecord;
 use cloud_core::members::{Incarnation, JobClient, owner_object};
-use cloud_core::storage::Account;
+use cloud_core::storage::{Account, CephPool, ClusterId};
+use futures_util::future::join_all;
 use host_state::incarnation::OWNER_XATTR;
+use host_state::record::NAMESPACE;
+use levels::CloudLevel;
 use messages::OsdFlags;
 use rados::Local;
 use rados_core::op::Cmp;
 use rados_core::{Op, Pool, Rados, fence};
 use runtime::System;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -28,6 +33,8 @@ use types::Errno;
 const FENCE_TERM: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// Between two checks of the record.
 const INTERVAL: Duration = Duration::from_secs(2);
+/// Between two checks of the other pools' records.
+const POOLS_INTERVAL: Duration = Duration::from_secs(5);
 /// A successful check holds for so long.
 const VALIDITY: Duration = Duration::from_secs(5);
 /// After so long without a successful check, the storage counts as down.
@@ -43,11 +50,33 @@ enum Swap {
     NoSpace,
 }
 
+/// Where a record lies.
+#[derive(Clone)]
+struct Place {
+    pool: String,
+    namespace: &'static str,
+    object: String,
+}
+
+/// Why a member looks at a pool's record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Check,
+    /// Its client is about to change the pool.
+    Enter,
+}
+
 /// This member's claim to the storage.
 pub struct Ownership {
     pub ceph: Rc<Ceph>,
     requests: Rc<Requests>,
     object: String,
+    /// The cloud's first secret.
+    secret: [u8; 32],
+    /// The FSID of the cloud's own cluster.
+    home: OnceCell<String>,
+    /// The address of the client that may change each pool, as far as the pool's record goes.
+    entered: RefCell<BTreeMap<CephPool, String>>,
     /// The owner, as last read. It may know more former incarnations than the cloud's own state.
     confirmed: RefCell<Option<Incarnation>>,
     /// The clients that the record has, and whose stale ones are blocklisted.
@@ -60,10 +89,19 @@ pub struct Ownership {
 
 impl Ownership {
     pub fn new(ceph: Rc<Ceph>, requests: Rc<Requests>, secret: &[u8; 32]) -> Ownership {
-        let (confirmed, registered, registration, superseded) = Default::default();
-        let object = owner_object(secret);
-        let checked_until = watch::Sender::new(Instant::now());
-        Ownership { ceph, requests, object, confirmed, registered, registration, checked_until, superseded }
+        Ownership {
+            ceph,
+            requests,
+            object: owner_object(secret),
+            secret: *secret,
+            home: OnceCell::new(),
+            entered: RefCell::default(),
+            confirmed: RefCell::default(),
+            registered: RefCell::default(),
+            registration: Mutex::default(),
+            checked_until: watch::Sender::new(Instant::now()),
+            superseded: watch::Sender::default(),
+        }
     }
 
     /// This cloud's incarnation, with all that it is known to have superseded.
@@ -72,18 +110,21 @@ impl Ownership {
         self.confirmed.borrow().clone().or_else(committed)
     }
 
+    fn give_up(&self, superseded: Superseded) -> Fail {
+        let fail = Fail::later(superseded.to_string());
+        self.superseded.send_replace(Some(superseded));
+        fail
+    }
+
     /// Claims the record, and changes it. Nothing if this cloud has none. Fails if it is superseded.
     async fn update(&self, change: impl Fn(&mut OwnerRecord)) -> Result<Option<OwnerRecord>, Fail> {
         let Some(own) = self.incarnation().filter(|_| self.ceph.has_own_cluster()) else { return Ok(None) };
         let images = self.ceph.storage(|storage| storage.images.pool.clone());
         let what = format!("the cloud's owner record {}/{}, as {}", images.name, self.object, images.account);
         let client = self.ceph.client(&images.account).await?;
-        let claimed_by = format!("on {}, at {}", runtime::short_host(), System::now());
+        let place = Place { pool: images.name.clone(), namespace: "", object: self.object.clone() };
         loop {
-            let pool = images.name.clone();
-            let object = self.object.clone();
-            let text = client.connection.query(async move |local| Ok(read(local, &pool, object).await));
-            let text = match text.await? {
+            let text = match place.read(&client).await? {
                 Err(Errno::ENOENT) => return Ok(None),
                 text => text.at(&what)?,
             };
@@ -94,19 +135,14 @@ impl Ownership {
                 .transpose()
                 .map_err(|e| Fail::later(format!("{what}, is damaged: {e}")))?;
 
-            let mut record = OwnerRecord::claim(found.as_ref(), &own, &claimed_by).map_err(|superseded| {
-                self.superseded.send_replace(Some(superseded.clone()));
-                Fail::later(superseded.to_string())
-            })?;
+            let mut record =
+                OwnerRecord::claim(found.as_ref(), &own, &claimed_by()).map_err(|e| self.give_up(e))?;
             change(&mut record);
 
             let is_takeover = found.as_ref().is_some_and(|found| found.owner.id != own.id);
             if found.as_ref() != Some(&record) {
-                let pool = images.name.clone();
-                let object = self.object.clone();
                 let new = serde_json::to_vec(&record).expect("a record is JSON");
-                let swapped = async move |local| Ok(swap(local, &pool, object, text, &new).await);
-                match client.connection.query(swapped).await?.at(&what)? {
+                match place.swap(&client, text, new).await?.at(&what)? {
                     Swap::Stored => {}
                     Swap::Conflict => continue,
                     Swap::NoSpace if is_takeover => return Err(Errno::ENOSPC).at(&what),
@@ -145,14 +181,7 @@ impl Ownership {
         drop(turn);
 
         let stale = record.stale_clients(&entry);
-        let addresses: Vec<String> = stale.iter().map(|client| client.address.clone()).collect();
-        client.connection.run(async move |local| Ok(blocklist(local, addresses).await)).await?.map_err(
-            |e| {
-                let why = "it needs mon 'profile rbd' for that";
-                Fail::later(format!("{account} cannot blocklist the cloud's former members ({e}); {why}"))
-            },
-        )?;
-
+        blocklist(account, &client, &stale).await?;
         if !stale.is_empty() {
             self.update(|record| record.forget(&stale)).await?;
         }
@@ -162,6 +191,113 @@ impl Ownership {
         }
 
         Ok(client)
+    }
+
+    /// The same for a change of one pool, whose own record must have the client too.
+    pub async fn enter(&self, pool: &CephPool, client: &Client) -> Result<(), Fail> {
+        if self.entered.borrow().get(pool) == Some(&client.address) {
+            return Ok(());
+        }
+
+        self.claim_pool(pool, client, Purpose::Enter).await
+    }
+
+    async fn home(&self) -> Result<Option<&str>, Fail> {
+        if self.ceph.has_own_cluster() && self.home.get().is_none() {
+            let client = self.ceph.client(&self.ceph.storage(|s| s.images.pool.account.clone())).await?;
+            let fsid = client.connection.run(async |local: Local| Ok(local.map().fsid.to_string())).await?;
+            self.home.get_or_init(|| fsid);
+        }
+
+        Ok(self.home.get().map(String::as_str))
+    }
+
+    /// Claims a pool's record, and blocklists the stale clients in it. Fails if this cloud is superseded. A
+    /// pool that is missing, or that the client may not change, needs no record.
+    async fn claim_pool(&self, pool: &CephPool, client: &Client, purpose: Purpose) -> Result<(), Fail> {
+        let has_record = self.requests.raft_group.machine().state().level() >= CloudLevel::V5
+            && !self.ceph.storage(|storage| storage.images.pool.is_same(pool));
+        let Some(own) = self.incarnation().filter(|_| has_record) else { return Ok(()) };
+
+        let home = self.home().await?;
+        let entry = self.entry(&pool.account, client);
+        let what = format!("the cloud's owner record in pool {}, as {}", pool.name, pool.account);
+        let place = Place { pool: pool.name.clone(), namespace: NAMESPACE, object: self.object.clone() };
+
+        let mut blocklisted = Vec::new();
+        loop {
+            let text = match place.read(client).await? {
+                Err(Errno::ENOENT | Errno::EPERM | Errno::EACCES) => return Ok(()),
+                text => text.at(&what)?,
+            };
+            let found = text.as_ref().and_then(|text| PoolRecord::verify(text, &self.secret));
+            if found.is_none() && own.former.is_empty() && purpose == Purpose::Check {
+                self.entered.borrow_mut().remove(pool);
+                return Ok(());
+            }
+
+            let claimed = PoolRecord::claim(found.as_ref(), &own, home, &claimed_by());
+            let Some(mut new) = claimed.map_err(|e| self.give_up(e))? else { return Ok(()) };
+            new.record.forget(&blocklisted);
+            if purpose == Purpose::Enter {
+                new.record.add_client(&entry);
+            }
+
+            // Of two restores of one backup, the first record says which has come last.
+            let is_takeover = found.as_ref().is_some_and(|found| found.record.owner.id != own.id);
+            if is_takeover {
+                self.confirm().await?;
+            }
+
+            if found.as_ref() != Some(&new) {
+                match place.swap(client, text, new.sign(&self.secret)).await? {
+                    Ok(Swap::Stored) => {}
+                    Ok(Swap::Conflict) => continue,
+                    Ok(Swap::NoSpace) if is_takeover => return Err(Errno::ENOSPC).at(&what),
+                    Ok(Swap::NoSpace) | Err(Errno::EPERM | Errno::EACCES) => return Ok(()),
+                    Err(e) => return Err(e).at(&what),
+                }
+            }
+
+            blocklisted = new.record.all_stale_clients().to_vec();
+            if !blocklisted.is_empty() {
+                blocklist(&pool.account, client, &blocklisted).await?;
+                continue;
+            }
+
+            if new.record.has_client(&entry) {
+                self.entered.borrow_mut().insert(pool.clone(), entry.address);
+            } else {
+                self.entered.borrow_mut().remove(pool);
+            }
+            return Ok(());
+        }
+    }
+
+    /// Looks at the records of some pools. One that does not answer in time says nothing.
+    async fn check_pools(&self, is_wanted: impl Fn(&CephPool) -> bool, limit: Duration) {
+        if self.requests.raft_group.machine().state().level() < CloudLevel::V5 {
+            return;
+        }
+
+        let pools: BTreeSet<CephPool> =
+            self.ceph.storage(|storage| storage.pools().filter(|pool| is_wanted(pool)).cloned().collect());
+        let check = async |pool: &CephPool| {
+            self.ceph.check_silent(&pool.account)?;
+            let client = self.ceph.client(&pool.account).await?;
+            self.claim_pool(pool, &client, Purpose::Check).await
+        };
+        join_all(pools.iter().map(|pool| timeout(limit, check(pool)))).await;
+    }
+
+    /// As [`Ownership::confirm`], and no pool of a cluster may say that this cloud is superseded.
+    pub async fn confirm_in(&self, cluster: &ClusterId) -> Result<(), Fail> {
+        self.confirm().await?;
+        self.check_pools(|pool| pool.account.cluster == *cluster, INTERVAL).await;
+        self.superseded
+            .borrow()
+            .as_ref()
+            .map_or(Ok(()), |superseded| Err(Fail::later(superseded.to_string())))
     }
 
     /// How records name a client of this member.
@@ -197,6 +333,7 @@ impl Ownership {
     pub async fn watch(&self) -> Superseded {
         let mut superseded = self.superseded.subscribe();
         let mut checks = std::pin::pin!(self.check_for_ever());
+        let mut pool_checks = std::pin::pin!(self.check_pools_for_ever());
         loop {
             if let Some(superseded) = superseded.borrow_and_update().clone() {
                 return superseded;
@@ -205,7 +342,15 @@ impl Ownership {
                 biased;
                 _ = superseded.changed() => {}
                 never = &mut checks => match never {},
+                never = &mut pool_checks => match never {},
             }
+        }
+    }
+
+    async fn check_pools_for_ever(&self) -> std::convert::Infallible {
+        loop {
+            self.check_pools(|_| true, TIMEOUT).await;
+            sleep(POOLS_INTERVAL).await;
         }
     }
 
@@ -241,48 +386,73 @@ impl Ownership {
     }
 }
 
-async fn open(local: Local, pool: &str) -> Result<Pool<Local>, Errno> {
-    Ok(Pool { flags: OsdFlags::FULL_TRY, ..Pool::open(local, pool).await? })
+fn claimed_by() -> String {
+    format!("on {}, at {}", runtime::short_host(), System::now())
 }
 
-/// The record's text, if there is one. ENOENT without the pool.
-async fn read(local: Local, pool: &str, object: String) -> Result<Option<Bytes>, Errno> {
-    match open(local.clone(), pool).await?.get_xattr(object, OWNER_XATTR).await {
-        Err(Errno::ENOENT) => Ok(None),
-        Err(Errno::ESHUTDOWN) => {
-            // The client is blocklisted. It is replaced once its map says so.
-            local.await_map(None).await;
-            Err(Errno::ESHUTDOWN)
+impl Place {
+    async fn open(&self, local: Local) -> Result<Pool<Local>, Errno> {
+        let pool = Pool::open(local, &self.pool).await?;
+        Ok(Pool { flags: OsdFlags::FULL_TRY, ..pool.in_namespace(self.namespace) })
+    }
+
+    /// The record's text, if there is one. ENOENT without the pool.
+    async fn read(&self, client: &Client) -> Result<Result<Option<Bytes>, Errno>, Fail> {
+        let place = self.clone();
+        let read = async move |local: Local| {
+            match place.open(local.clone()).await?.get_xattr(place.object.clone(), OWNER_XATTR).await {
+                Err(Errno::ENOENT) => Ok(None),
+                // A swap compares a missing xattr as an empty one.
+                Err(Errno::ENODATA) => Ok(Some(Bytes::new())),
+                Err(Errno::ESHUTDOWN) => {
+                    // The client is blocklisted. It is replaced once its map says so.
+                    local.await_map(None).await;
+                    Err(Errno::ESHUTDOWN)
+                }
+                text => text.map(Some),
+            }
+        };
+        client.connection.query(async move |local| Ok(read(local).await)).await
+    }
+
+    /// Stores `new` if the record is still `old`.
+    async fn swap(
+        &self,
+        client: &Client,
+        old: Option<Bytes>,
+        new: Vec<u8>,
+    ) -> Result<Result<Swap, Errno>, Fail> {
+        let place = self.clone();
+        let swap = async move |local: Local| {
+            let guard = match &old {
+                Some(old) => Op::write().assert_exists().cmp_xattr(OWNER_XATTR, Cmp::Eq, old),
+                None => Op::write().create(true),
+            };
+            let write = guard.set_xattr(OWNER_XATTR, &new);
+            match place.open(local).await?.operate(place.object.clone(), write).await {
+                Ok(_) => Ok(Swap::Stored),
+                Err(Errno::ECANCELED | Errno::EEXIST | Errno::ENOENT) => Ok(Swap::Conflict),
+                Err(Errno::ENOSPC | Errno::EDQUOT) => Ok(Swap::NoSpace),
+                Err(e) => Err(e),
+            }
+        };
+        client.connection.query(async move |local| Ok(swap(local).await)).await
+    }
+}
+
+async fn blocklist(account: &Account, client: &Client, stale: &[JobClient]) -> Result<(), Fail> {
+    let addresses: Vec<String> = stale.iter().map(|client| client.address.clone()).collect();
+    let raise = async move |local: Local| {
+        for address in &addresses {
+            fence::raise_or_renew(&local, address, FENCE_TERM).await?;
         }
-        text => text.map(Some),
-    }
-}
-
-/// Stores `new` if the record is still `old`.
-async fn swap(
-    local: Local,
-    pool: &str,
-    object: String,
-    old: Option<Bytes>,
-    new: &[u8],
-) -> Result<Swap, Errno> {
-    let guard = match old {
-        Some(old) => Op::write().assert_exists().cmp_xattr(OWNER_XATTR, Cmp::Eq, &old),
-        None => Op::write().create(true),
+        // Another client may have blocklisted them. An OSD serves this one only when it has the same map.
+        local.await_map(None).await;
+        Ok::<(), Errno>(())
     };
-    match open(local, pool).await?.operate(object, guard.set_xattr(OWNER_XATTR, new)).await {
-        Ok(_) => Ok(Swap::Stored),
-        Err(Errno::ECANCELED | Errno::EEXIST | Errno::ENOENT) => Ok(Swap::Conflict),
-        Err(Errno::ENOSPC | Errno::EDQUOT) => Ok(Swap::NoSpace),
-        Err(e) => Err(e),
-    }
-}
 
-async fn blocklist(local: Local, addresses: Vec<String>) -> Result<(), Errno> {
-    for address in addresses {
-        fence::raise_or_renew(&local, &address, FENCE_TERM).await?;
-    }
-    // Another client may have blocklisted them. An OSD serves this one only when it has the same map.
-    local.await_map(None).await;
-    Ok(())
+    client.connection.run(async move |local| Ok(raise(local).await)).await?.map_err(|e| {
+        let why = "it needs mon 'profile rbd' for that";
+        Fail::later(format!("{account} cannot blocklist the cloud's former members ({e}); {why}"))
+    })
 }

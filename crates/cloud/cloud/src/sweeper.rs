@@ -67,10 +67,11 @@ impl Sweeper {
 
             let began = Instant::now();
             let mut swept = Ok(());
-            for CephPool { account, name } in pools {
+            for pool in pools {
+                let name = pool.name.clone();
                 let sweep = async move |local| trash::sweep(local, &name).await;
-                swept =
-                    swept.and(async { leadership.client(&account).await?.connection.run(sweep).await }.await);
+                swept = swept
+                    .and(async { leadership.client_for(&pool).await?.connection.run(sweep).await }.await);
             }
 
             if let Err(fail) = &swept

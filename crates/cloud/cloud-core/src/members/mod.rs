@@ -9,6 +9,7 @@
 
 mod commands;
 pub mod ownership;
+pub mod pool_record;
 pub(crate) mod secret;
 
 pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId, Replacement, owner_object};

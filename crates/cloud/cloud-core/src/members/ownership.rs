@@ -84,6 +84,11 @@ impl OwnerRecord {
         self.stale.iter().filter(|stale| stale.cluster == client.cluster).cloned().collect()
     }
 
+    /// Those of all clusters.
+    pub fn all_stale_clients(&self) -> &[JobClient] {
+        &self.stale
+    }
+
     /// These clients are blocklisted.
     pub fn forget(&mut self, blocklisted: &[JobClient]) {
         self.stale.retain(|stale| !blocklisted.contains(stale));
