@@ -2,6 +2,7 @@
 
 import json
 import os
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -128,6 +129,48 @@ def test_a_members_session_ends_with_its_user(cloud, new_user):
     cloud.ok("DELETE", f"/identity/v3/users/{user}")
     with Gateway() as gateway:
         refused("InvalidToken", client(gateway.url, session).list_buckets)
+
+
+def ask_with_token(login, **parameters):
+    """The keys and the end of a session that a token of the cloud asks for."""
+    response = requests.post(default_url(), parameters, headers={"accept": "application/json", "x-auth-token": login.token})
+    action = parameters["Action"]
+    result = response.json()[f"{action}Response"][f"{action}Result"]
+    return session_keys(result), datetime.fromisoformat(result["Credentials"]["Expiration"])
+
+
+def test_each_kind_of_session_ends_when_its_member_loses_the_role(cloud, store, member):
+    created = member.ok("POST", f"/identity/v3/users/{member.user}/credentials/OS-EC2", {"tenant_id": member.project})
+    keys = (created["credential"]["access"], created["credential"]["secret"])
+    iam = service_client("iam", keys=keys)
+    trust = {"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "*"}}}
+    role = iam.create_role(RoleName="all", AssumeRolePolicyDocument=json.dumps(trust), MaxSessionDuration=43200)["Role"]
+    rights = {"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}
+    iam.put_role_policy(RoleName="all", PolicyName="all", PolicyDocument=json.dumps(rights))
+
+    wanted = {"RoleArn": role["Arn"], "RoleSessionName": "job"}
+    own, _ = ask_with_token(member, Action="GetSessionToken")
+    of_token, end = ask_with_token(member, Action="AssumeRole", DurationSeconds=43200, **wanted)
+    of_key = session_keys(service_client("sts", keys=keys).assume_role(**wanted))
+    chained = session_keys(service_client("sts", keys=of_key).assume_role(**wanted))
+    for session in (own, of_token, of_key, chained):
+        client(keys=session).list_buckets()
+
+    token = member.ok("GET", "/identity/v3/auth/tokens", headers={"x-subject-token": member.token})["token"]
+    roles = {granted["name"]: granted["id"] for granted in cloud.ok("GET", "/identity/v3/roles")["roles"]}
+    grants = f"/identity/v3/projects/{member.project}/users/{member.user}/roles"
+    cloud.ok("PUT", f"{grants}/{roles['reader']}")
+    cloud.ok("DELETE", f"{grants}/{roles['member']}")
+
+    # A new gateway has no answer of the cloud in its cache.
+    with Gateway() as gateway:
+        for session in (of_token, of_key, chained):
+            refused("InvalidToken", client(gateway.url, session).list_buckets)
+
+    cloud.ok("DELETE", f"{grants}/{roles['reader']}")
+    with Gateway() as gateway:
+        refused("InvalidToken", client(gateway.url, own).list_buckets)
+    assert end <= datetime.fromisoformat(token["expires_at"])
 
 
 def test_a_session_ends_when_its_key_moves_to_another_project(cloud, new_user):

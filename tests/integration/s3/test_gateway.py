@@ -118,6 +118,24 @@ def test_a_page_can_read_that_its_signed_url_is_refused(s3, bucket):
         assert (answer.status_code, answer.headers.get("access-control-allow-origin")) == (403, allowed)
 
 
+def test_a_page_can_read_each_refusal_of_a_tenants_key(store, name):
+    [key] = admin("user create --tenant pages --uid app --display-name App")["keys"]
+    keys = (key["access_key"], key["secret_key"])
+    origin = {"origin": "https://app.example.com"}
+    rule = {"AllowedOrigins": [origin["origin"]], "AllowedMethods": ["GET", "POST"]}
+    client(keys=keys).create_bucket(Bucket=name)
+    client(keys=keys).put_bucket_cors(Bucket=name, CORSConfiguration={"CORSRules": [rule]})
+
+    answers = [requests.get(f"{default_url()}/{name}", headers=origin | {"authorization": f"AWS {keys[0]}:forged"})]
+    for version in ("s3", "s3v4"):
+        form = client(keys=(keys[0], "wrong"), signature=version).generate_presigned_post(name, "one")
+        keyless = {field: value for field, value in form["fields"].items() if field != "key"}
+        answers += [requests.post(form["url"], fields, files={"file": b"x"}, headers=origin) for fields in (form["fields"], keyless)]
+
+    assert [answer.status_code for answer in answers] == [403, 403, 400, 403, 400]
+    assert [answer.headers.get("access-control-allow-origin") for answer in answers] == [origin["origin"]] * 5
+
+
 def test_an_owner_who_creates_a_bucket_again_learns_whether_it_has_what_was_asked_for(s3, bucket):
     s3.create_bucket(Bucket=bucket)
     refused("BucketAlreadyExists", s3.create_bucket, Bucket=bucket, ObjectLockEnabledForBucket=True)

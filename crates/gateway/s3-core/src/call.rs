@@ -6,7 +6,7 @@ use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
 use crate::iam::actor::{Actor, Verdict};
-use crate::keystone::Signed;
+use crate::keystone::Membership;
 use crate::payload::Payload;
 use crate::policy::{Budget, Policy, PolicyRequest};
 use crate::request::{Head, parse_query};
@@ -37,8 +37,8 @@ pub struct Identity {
     /// The IAM user or session that acts for `user`. A check that looks only at `user` must refuse it.
     pub actor: Option<Rc<Actor>>,
     pub signature: Option<Signature>,
-    /// Of a member that calls STS, or of its session.
-    pub membership: Option<Rc<Signed>>,
+    /// Of a member that calls STS, or of a session that a member has asked for.
+    pub membership: Option<Rc<Membership>>,
 }
 
 impl Identity {
@@ -221,9 +221,12 @@ impl Call {
             self.store.bucket(&self.full_name(name)).await?
         };
 
-        if self.store.user(&bucket.owner).await?.is_suspended {
+        // Clients of AWS name an owner by its account's number.
+        let owner = self.store.user(&bucket.owner).await?;
+        let is_owner = |named: &str| named == owner.id || owner.account.as_deref() == Some(named);
+        if owner.is_suspended {
             return Err(Error::new(Code::UserSuspended, "The bucket's owner is suspended."));
-        } else if self.head.header(expected).is_some_and(|owner| owner != bucket.owner) {
+        } else if self.head.header(expected).is_some_and(|named| !is_owner(named)) {
             return Err(Error::denied("The bucket has another owner than expected."));
         }
 

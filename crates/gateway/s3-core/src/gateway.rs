@@ -12,7 +12,7 @@ use crate::iam::credentials::{Credential, TOKEN_HEADER, account_of_temporary, in
 use crate::iam::issuers::{Issuers, KeyCache};
 use crate::iam::query::Parameters;
 use crate::inputs;
-use crate::keystone::{Keystone, Member, Signed, Transport, unknown_key};
+use crate::keystone::{Keystone, Member, Membership, Proof, Signed, Transport, unknown_key};
 use crate::metrics::Metrics;
 use crate::operations::{Level, Needs, Operation};
 use crate::ops::copy::SOURCE as COPY_SOURCE;
@@ -22,7 +22,7 @@ use crate::payload::Payload;
 use crate::proxy::TrustedProxies;
 use crate::request::{Body, Head, Request, check_key, decode, parse_query};
 use crate::response::Response;
-use crate::signature::Claim;
+use crate::signature::{Claim, KEY_FIELDS, named_key};
 use crate::swift::wire::SWIFT_ROOT;
 use crate::swift::{self, temp_url};
 use crate::throttle::{Client, Permit, Rates, Throttle};
@@ -438,7 +438,7 @@ impl Gateway {
         self.refresh().await?;
         if let Some(claim) = Claim::of_call(&call.head, &body, self.store.now())? {
             self.verify(call, trace, &claim).await?;
-        } else if call.head.header("x-auth-token").is_some() {
+        } else if let Some(token) = call.head.header("x-auth-token").map(str::to_owned) {
             // The web page has only its user's token. One that was handed on must not make lasting keys.
             let member = self.token_holder(call).await?;
             if member.is_delegated {
@@ -446,7 +446,10 @@ impl Gateway {
                     "The token of an application credential or a trust cannot call IAM.",
                 ));
             }
-            self.sign_in(call, trace, self.member_identity(&member).await?, None)?;
+
+            let mut who = self.member_identity(&member).await?;
+            who.membership = Some(Rc::new(Membership::of(&member, Proof::Token(token))));
+            self.sign_in(call, trace, who, None)?;
         }
 
         let issuers = Issuers { cache: &self.issuer_keys, transport: &*self.keystone.transport };
@@ -470,10 +473,9 @@ impl Gateway {
         Ok(())
     }
 
-    /// The bucket's name with the tenant of the key in a signed URL, whether or not the signature is right.
+    /// The bucket's name with the tenant of the request's key, whether or not the signature is right.
     async fn name_by_key(&self, call: &Call) -> Result<String> {
-        let credential = call.head.parameter("X-Amz-Credential").or(call.head.parameter("AWSAccessKeyId"));
-        if let Some(access) = credential.and_then(|credential| credential.split('/').next())
+        if let Some(access) = named_key(&call.head)
             && !call.bucket_name.contains(':')
             && let Some(user) = self.owner_of_key(access).await?
         {
@@ -600,12 +602,14 @@ impl Gateway {
 
         match self.verify_own(&call.head, claim).await {
             Ok(Some((mut who, signing_key))) => {
-                if let Some(signed) = who.membership.clone() {
-                    let member = Box::pin(self.member_behind(&signed, by_address)).await?;
+                if let Some(membership) = who.membership.clone() {
+                    let member = Box::pin(self.member_behind(&membership.proof, by_address)).await?;
 
                     // A key can be moved to another project, or be made anew by another user.
-                    let is_of_project = who.user.as_ref().is_some_and(|user| user.id == member.project);
-                    if !is_of_project || who.member.as_ref() != Some(&member.user) {
+                    let is_same = member.project == membership.project && member.user == membership.user;
+                    // A reader could not have assumed a role.
+                    let is_of_role = who.member.is_none();
+                    if !is_same || (is_of_role && !member.may_write) {
                         return Err(invalid_token());
                     }
                     who.is_read_only |= !member.may_write;
@@ -632,20 +636,25 @@ impl Gateway {
         };
 
         let mut who = Box::pin(self.member_identity(&member)).await?;
-        who.membership = (trace.api == Api::Query).then(|| Rc::new(Signed::of(claim)));
+        if trace.api == Api::Query {
+            who.membership = Some(Rc::new(Membership::of(&member, Proof::Signed(Signed::of(claim)))));
+        }
         self.sign_in(call, trace, who, Some(claim))?;
         Ok(member.signing_key.clone())
     }
 
     /// The member who has asked for a session, as the cloud knows it now.
-    async fn member_behind(&self, signed: &Signed, by_address: Client) -> Result<Member> {
-        if let Some(member) = self.keystone.known_member(signed, self.store.now()) {
+    async fn member_behind(&self, proof: &Proof, by_address: Client) -> Result<Member> {
+        if let Some(member) = self.keystone.known_member(proof, self.store.now()) {
             return Ok(member);
         }
 
         let _permit = self.admit(by_address)?;
         let link = Keystone::link(&self.store, &self.master).await?.ok_or_else(invalid_token)?;
-        let member = self.keystone.signer(&link, signed, self.store.now()).await;
+        let member = match proof {
+            Proof::Signed(signed) => self.keystone.signer(&link, signed, self.store.now()).await,
+            Proof::Token(token) => self.keystone.holder(&link, token, self.store.now()).await,
+        };
         member.map_err(|e| if e.code == Code::ServiceUnavailable { e } else { invalid_token() })
     }
 
@@ -736,6 +745,11 @@ impl Gateway {
             std::mem::replace(&mut call.payload, Payload::plain(Box::new(Bytes::new()), None, Rc::default()));
         let (mut file, mut fields, file_name) =
             Form::open(Box::new(body), call.head.header("content-type").unwrap_or_default()).await?;
+
+        // A refusal needs these for the CORS rules of the key's tenant.
+        let names_key = |(name, _): &&(String, String)| KEY_FIELDS.contains(&name.as_str());
+        call.head.request.headers.extend(fields.iter().filter(names_key).cloned());
+
         let (_, key) = fields
             .iter_mut()
             .find(|(name, _)| name == "key")

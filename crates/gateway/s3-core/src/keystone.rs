@@ -64,6 +64,32 @@ impl Signed {
     }
 }
 
+/// What a member has shown.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Proof {
+    Signed(Signed),
+    Token(String),
+}
+
+/// A member who has asked for a session. The session holds only while the cloud still accepts the proof.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Membership {
+    pub project: String,
+    pub user: String,
+    pub proof: Proof,
+    /// When the proof ends by itself.
+    pub expires: Option<u64>,
+}
+
+impl Membership {
+    pub fn of(member: &Member, proof: Proof) -> Membership {
+        // The answer about a signature describes a token that nobody has.
+        let expires = member.expires.filter(|_| matches!(proof, Proof::Token(_)));
+        Membership { project: member.project.clone(), user: member.user.clone(), proof, expires }
+    }
+}
+
 /// Whether an application credential's access rules allow a method at a path of `object-store`.
 pub type AccessRules = Rc<dyn Fn(&str, &str) -> bool>;
 
@@ -84,6 +110,8 @@ pub struct CloudUser {
     pub signing_key: Option<String>,
     /// Of a token that is confined to certain requests.
     pub access_rules: Option<AccessRules>,
+    /// When the token ends, in milliseconds.
+    pub expires: Option<u64>,
 }
 
 /// Why the cloud has named no user.
@@ -131,6 +159,7 @@ pub struct Member {
     pub signing_key: Option<SigningKey>,
     /// Whoever accepts a token must enforce these.
     pub access_rules: Option<AccessRules>,
+    pub expires: Option<u64>,
 }
 
 impl Member {
@@ -152,6 +181,7 @@ impl Member {
             is_fresh: true,
             signing_key,
             access_rules: user.access_rules,
+            expires: user.expires,
         })
     }
 }
@@ -206,9 +236,14 @@ impl Keystone {
             .filter(|member| member.signing_key.as_ref().is_some_and(|key| claim.is_signed_by(key)))
     }
 
-    /// The same for a signature that was right when it was sealed into a session.
-    pub fn known_member(&self, signed: &Signed, now: u64) -> Option<Member> {
-        self.recall(&Keystone::scoped(&signed.access, signed.scope.as_deref()), now)
+    /// The same for a proof that was right when it was sealed into a session.
+    pub fn known_member(&self, proof: &Proof, now: u64) -> Option<Member> {
+        match proof {
+            Proof::Signed(signed) => {
+                self.recall(&Keystone::scoped(&signed.access, signed.scope.as_deref()), now)
+            }
+            Proof::Token(token) => self.known_holder(token, now),
+        }
     }
 
     pub fn known_holder(&self, token: &str, now: u64) -> Option<Member> {

@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 pub const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 pub const CONTENT_SHA256: &str = "x-amz-content-sha256";
+/// The fields of a form that name its key, in versions 4 and 2.
+pub const KEY_FIELDS: [&str; 2] = ["x-amz-credential", "awsaccesskeyid"];
 const SKEW_MAX_MS: u64 = 15 * 60 * 1000;
 const EXPIRES_MAX: u64 = 7 * 86_400;
 /// The parameters that version 2 signs, beside those that begin with `response-`.
@@ -88,6 +90,20 @@ fn split_credential(credential: &str, service: Service<'_>) -> Result<(String, S
         }
         _ => Err(malformed("A credential is KEY/DATE/REGION/s3/aws4_request.")),
     }
+}
+
+/// The access key that a request names in its header, its URL or its form. That proves nothing.
+pub fn named_key(head: &Head) -> Option<&str> {
+    if let Some(authorization) = head.header("authorization").filter(|value| !value.is_empty()) {
+        return match authorization.strip_prefix("AWS ") {
+            Some(rest) => Some(rest.rsplit_once(':')?.0),
+            None => authorization.split_once("Credential=")?.1.split('/').next(),
+        };
+    }
+
+    let in_url = head.parameter("X-Amz-Credential").or(head.parameter("AWSAccessKeyId"));
+    let in_form = KEY_FIELDS.into_iter().find_map(|name| head.header(name));
+    in_url.or(in_form)?.split('/').next()
 }
 
 /// The values of each name that `is_wanted`, joined.

@@ -83,6 +83,7 @@ fn cloud_result(result: Result<Token, Error>) -> CloudResult {
         project_name: token.project.and_then(|project| project.name).unwrap_or_default(),
         roles: token.roles.into_iter().flatten().map(|role| role.name).collect(),
         signing_key: token.signing_key,
+        expires: Some(token.expires_at.as_nanos() / 1_000_000),
     })
 }
 

@@ -9,7 +9,7 @@ use crate::call::Identity;
 use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
-use crate::keystone::{Signed, unknown_key};
+use crate::keystone::{Membership, unknown_key};
 use crate::policy::{Policy, PolicyKind};
 use s3_store::iam::{AccessKey, Entity};
 use s3_store::records::User;
@@ -50,13 +50,10 @@ pub enum Source {
     },
     /// The access key of an IAM user, or of the account itself.
     Key(String),
-    /// A member of the project. Only the cloud knows whether it still is one.
+    /// A member of the project.
     Member {
         id: String,
         is_read_only: bool,
-        /// Release 0.5 has left it out.
-        #[serde(default)]
-        signed: Option<Signed>,
     },
 }
 
@@ -70,6 +67,9 @@ pub struct Token {
     pub policy_arns: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_identity: Option<WebIdentity>,
+    /// Of the member who has asked for it, also through other sessions. Release 0.5 has left it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub membership: Option<Membership>,
 }
 
 /// No stored secret has such a purpose, since an access key has no blank.
@@ -172,8 +172,7 @@ impl Credential {
                 let (user, _) = find_key(&account, &parent).ok_or_else(invalid_token)?;
                 user_actor(&account, user)?
             }
-            Source::Member { id, is_read_only, signed } => {
-                who.membership = signed.map(Rc::new);
+            Source::Member { id, is_read_only } => {
                 who.member = Some(id);
                 who.is_read_only = is_read_only;
                 account_actor(&who, &owner)
@@ -191,6 +190,7 @@ impl Credential {
         actor.expires = Some(token.expires.min(actor.expires.unwrap_or(u64::MAX)));
         actor.session = Some(Session { issued: token.issued, policies, web_identity: token.web_identity });
         who.actor = Some(Rc::new(actor));
+        who.membership = token.membership.map(Rc::new);
         Ok(Credential { secret: token.secret, who })
     }
 

@@ -70,7 +70,7 @@ fn caller_identity(call: &Call) -> Value {
     }
 }
 
-/// The credentials of a session. It ends at `until`, or with the key that has asked for it.
+/// The credentials of a session. It ends at `until`, or with the key or token that has asked for it.
 fn issue(
     call: &Call,
     parameters: &Parameters,
@@ -97,7 +97,9 @@ fn issue(
 
     let io = &*call.store.io;
     let senders_end = call.who.actor.as_ref().and_then(|actor| actor.expires);
-    let expires = until.min(senders_end.unwrap_or(u64::MAX)) / 1000 * 1000;
+    let membership = call.who.membership.as_deref().cloned();
+    let proofs_end = membership.as_ref().and_then(|membership| membership.expires);
+    let expires = [senders_end, proofs_end].into_iter().flatten().fold(until, u64::min) / 1000 * 1000;
     let token = Token {
         secret: new_secret(io),
         source,
@@ -106,6 +108,7 @@ fn issue(
         policy,
         policy_arns,
         web_identity,
+        membership,
     };
     let (access, sealed) = token.seal(io, &call.master, &of.account);
 
@@ -136,7 +139,7 @@ async fn own_session(
     let source = match who.member.clone() {
         Some(id) => {
             seconds = seconds.min(HOUR);
-            Source::Member { id, is_read_only: who.is_read_only, signed: who.membership.as_deref().cloned() }
+            Source::Member { id, is_read_only: who.is_read_only }
         }
         None => Source::Key(who.signature.as_ref().map(|signed| signed.access.clone()).unwrap_or_default()),
     };

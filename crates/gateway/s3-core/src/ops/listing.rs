@@ -161,7 +161,8 @@ pub async fn uploads(call: &mut Call) -> Result<Response> {
         .put("Prefix", page.name(page.query.prefix));
 
     xml.put("KeyMarker", page.name(key)).put("UploadIdMarker", id.unwrap_or_default());
-    if let Some(last) = last(&listing) {
+    // S3 names the last upload of the last page, too.
+    if let Some(last) = last(&listing).or_else(|| Some(items(&listing).last()?.0)) {
         xml.put("NextKeyMarker", page.name(&last.name))
             .each("NextUploadIdMarker", last.item.as_ref().map(|upload| upload.upload_id()));
     }

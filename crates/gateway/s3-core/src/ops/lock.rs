@@ -64,8 +64,12 @@ fn check_length(limits: &Limits, length: u64) -> Result<()> {
 
 /// What a new version's headers ask for.
 pub async fn requested(call: &Call) -> Result<(Option<Retention>, Option<bool>)> {
-    let retention = retention(call, call.head.header(MODE), call.head.header(UNTIL))?;
-    let legal_hold = call.head.header(LEGAL_HOLD).map(|text| parse(text, hold_name)).transpose()?;
+    // A header is no XML that could be malformed.
+    let invalid = |error: Error| Error::invalid(error.message);
+    let retention = retention(call, call.head.header(MODE), call.head.header(UNTIL)).map_err(invalid)?;
+    let legal_hold = call.head.header(LEGAL_HOLD).map(|text| parse(text, hold_name).map_err(invalid));
+    let legal_hold = legal_hold.transpose()?;
+
     for (_, action) in
         [(retention.is_some(), "PutObjectRetention"), (legal_hold.is_some(), "PutObjectLegalHold")]
             .iter()

@@ -189,7 +189,7 @@ pub async fn list_parts(call: &mut Call) -> Result<Response> {
         .put("IsTruncated", is_truncated);
     xml.each("ChecksumAlgorithm", sum.map(|sum| &sum.algorithm))
         .each("ChecksumType", sum.map(checksum::type_name));
-    xml.each("NextPartNumberMarker", parts.last().map(|part| part.number)).list(
+    xml.put("NextPartNumberMarker", parts.last().map_or(0, |part| part.number)).list(
         "Part",
         &parts,
         |xml, part| {
