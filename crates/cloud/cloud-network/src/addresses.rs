@@ -1,6 +1,6 @@
 //! Arithmetic with addresses: ranges, free addresses and networks, addresses that guests make themselves.
 
-use cloud_state::network::{PortsBy, Range, RetiredPortsBy, Subnet, Tables};
+use cloud_state::network::{FormerAddressesBy, PortsBy, Range, RetiredPortsBy, Subnet, Tables};
 pub use cloud_state::network::{address, number};
 use core::net::{IpAddr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -60,7 +60,7 @@ pub fn whole_range(net: &IpNet, gateway: Option<IpAddr>) -> Vec<Range> {
 }
 
 /// A free address of a subnet, the first one behind a random one: an address that was given back is seldom
-/// given out again at once.
+/// given out again at once. A router's former address is the last choice, since its request may have to wait.
 pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
     let total = subnet.ranges.iter().fold(0_u128, |n, r| n.saturating_add(r.count()));
     if total == 0 {
@@ -71,7 +71,9 @@ pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
     // (Among one more than are taken, one is free.)
     let retired = all.retired_ports.totals(RetiredPortsBy::Subnet(&subnet.id)).count;
     let taken = (all.ports.totals(PortsBy::Subnet(&subnet.id)).count + retired) as u128;
-    for _ in 0..total.min(taken + 1) {
+    let former = all.former_addresses.totals(FormerAddressesBy::Network(&subnet.network)).count as u128;
+    let mut last_choice = None;
+    for _ in 0..total.min(taken + former + 1) {
         let mut rest = at;
         let range = subnet.ranges.iter().find(|r| {
             let is_in_range = rest < r.count();
@@ -83,13 +85,16 @@ pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
 
         let a = address(range.start, number(range.start) + rest);
         if !is_taken(all, &subnet.network, a) {
-            return Some(a);
+            if all.former_addresses.totals(FormerAddressesBy::Ip(&subnet.network, a)).count == 0 {
+                return Some(a);
+            }
+            last_choice = Some(a);
         }
 
         at = (at + 1) % total;
     }
 
-    None
+    last_choice
 }
 
 pub fn is_taken(all: &Tables, network: &str, a: IpAddr) -> bool {

@@ -29,6 +29,7 @@ pub mod external_dns;
 mod faults;
 mod filters;
 mod floating;
+mod former_addresses;
 mod forwarding;
 mod groups;
 pub mod input;
@@ -63,6 +64,7 @@ mod visibility;
 
 pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;
+pub use former_addresses::reserve_former_addresses;
 pub use lookups::revision;
 pub use parts::PlanParts;
 pub use placement::{

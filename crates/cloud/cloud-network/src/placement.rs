@@ -4,11 +4,12 @@
 //! the host is fenced or forced down. It can also be withdrawn from a host that lives, and moves when
 //! that has confirmed it. So no address has two holders.
 
+use crate::former_addresses;
 use cloud_state::State;
 use cloud_state::balancer::{Placement, PlacementsBy};
 use cloud_state::compute::{Aggregate, AggregatesBy, HostFaultKind};
 use cloud_state::network::{
-    Port, PortsBy, RetiredPortsBy, Router, RoutersBy, Tables, WithdrawnRouter, Withheld,
+    FormerAddressesBy, Port, PortsBy, RetiredPortsBy, Router, RoutersBy, Tables, WithdrawnRouter, Withheld,
 };
 use cloud_state::storage::DEFAULT_ZONE;
 use cloud_state::table::Row;
@@ -105,11 +106,16 @@ fn place_router(all: &mut Tables, router: Router, host: String) {
 
 /// The withdrawals that a host shall confirm, once it has applied the plan that comes with them.
 pub fn router_withdrawals(state: &State, host: &str) -> BTreeSet<u32> {
-    state.network.withdrawn_routers.iter().filter(|row| row.host == host).map(|row| row.number).collect()
+    let routers = state.network.withdrawn_routers.iter().filter(|row| row.host == host);
+    routers.map(|row| row.number).chain(former_addresses::last_number(&state.network, host)).collect()
 }
 
-/// A host has confirmed these withdrawals. Their routers get their next hosts.
+/// A host has confirmed these withdrawals. Their routers get their next hosts, and former addresses are free.
 pub fn handle_withdrawals(state: &mut State, host: &str, numbers: &BTreeSet<u32>) {
+    if let Some(last) = numbers.last() {
+        former_addresses::release(&mut state.network, host, *last);
+    }
+
     let all = &state.network;
     let confirmed =
         all.withdrawn_routers.iter().filter(|row| row.host == host && numbers.contains(&row.number));
@@ -177,6 +183,7 @@ pub fn schedule(state: &mut State) {
     // A host that is fenced or removed confirms nothing any more.
     let all = &mut state.network;
     all.retired_ports.remove_all(|retired| all.hosts.get(&retired.host).is_none());
+    all.former_addresses.remove_all(|former| all.hosts.get(&former.host).is_none());
 
     schedule_routers(&mut state.network, None);
     for placement in state.balancer.placements.iter().cloned().collect::<Vec<_>>() {
@@ -207,6 +214,7 @@ pub fn can_fail_over(state: &State, host: &str) -> bool {
 /// The appliances of a host that is not alive move. The caller vouches that they answer there no more.
 pub fn fail_over(state: &mut State, host: &str) {
     state.network.retired_ports.remove_by(RetiredPortsBy::Host(host));
+    state.network.former_addresses.remove_by(FormerAddressesBy::Host(host));
     schedule_routers(&mut state.network, Some(host));
     balancers_on(state, host).into_iter().for_each(|placement| move_balancer(state, placement));
 }
@@ -233,7 +241,7 @@ pub fn drain_routers(state: &mut State, host: &str) -> [usize; 2] {
 
     for router in leaving {
         if state.network.withdrawn_routers.get(&router).is_none() {
-            let number = state.compute.number("router withdrawal");
+            let number = state.compute.number(former_addresses::SERIES);
             state.network.withdrawn_routers.put(WithdrawnRouter { router, host: host.to_owned(), number });
         }
     }

@@ -64,7 +64,8 @@ pub struct DesiredHostState {
     /// The cloud has no other host, not even a fenced one. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_only_host: bool,
-    /// Each stands for a router that [`DesiredHostState::network`] no longer has. From format level 5 on.
+    /// Each stands for a router, or for addresses of routers, that [`DesiredHostState::network`] no longer
+    /// has. From format level 5 on.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub router_withdrawals: BTreeSet<u32>,
 }

@@ -264,6 +264,7 @@ impl Cloud {
                 let is_kept = matches!(reply, Ok(_) | Err(Halt::Pending(_)));
                 if is_kept && ctx.caller.is_some() && service.kind != cloud_import::SERVICE.kind {
                     cloud_import::check_change(&self.next, &next)?;
+                    cloud_network::reserve_former_addresses(&self.next, &mut next, now.into())?;
                 }
 
                 if let Err(Halt::Pending(topic)) = reply {

@@ -3,6 +3,7 @@
 mod attributes;
 mod default_rules;
 mod external_dns;
+mod former_address;
 mod forwarding;
 mod meta;
 mod mtu;
@@ -19,6 +20,7 @@ mod withdrawn;
 pub use attributes::*;
 pub use default_rules::*;
 pub use external_dns::*;
+pub use former_address::*;
 pub use forwarding::*;
 pub use meta::*;
 pub use mtu::*;

@@ -44,6 +44,8 @@ crate::table::tables! {
         routers: Router,
         /// Those that are leaving their hosts.
         withdrawn_routers: super::withdrawn::WithdrawnRouter,
+        /// Addresses that routers have given up, and their hosts may still have.
+        former_addresses: super::former_address::FormerAddress,
         /// Routers and load balancers that no host may take.
         withheld: Withheld,
         /// Former ports of load balancers that a host may still have.

@@ -7,6 +7,7 @@ mod crashes;
 mod evacuations;
 mod faults;
 mod fences;
+mod former_addresses;
 mod golden;
 mod guests;
 mod hardware;
