@@ -13,7 +13,7 @@ use crate::servers::{formats, history};
 use crate::snapshots::snapshot_disks;
 use crate::{hardware, other_services};
 use cloud_state::compute::{
-    ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Server, ServerFault,
+    ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Plug, Server, ServerFault,
     ServersBy, Source, Step, Task, TaskState, VmState,
 };
 use cloud_state::feed::Changes;
@@ -179,6 +179,12 @@ fn enter(state: &mut State, mut server: Server, now: Timestamp) {
             Step::Leave => {
                 server.host = None;
                 other_services::bind(state, now, &server);
+
+                // A host that never had the domain has confirmed no disk, and no other host will.
+                for disk in server.disks.iter_mut().filter(|disk| disk.plug == Plug::Coming) {
+                    other_services::plugged(state, now, disk);
+                    disk.plug = Plug::There;
+                }
             }
         }
 

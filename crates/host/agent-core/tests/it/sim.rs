@@ -245,8 +245,9 @@ impl Run {
         self.try_request(Post, &format!("{SERVERS}/{id}/action"), json!({name: body}))?;
         let mut was_off = before == "SHUTOFF";
 
-        // While members failed, the server may have stopped or started. An evacuation hides its state.
-        if self.w.now != began || before == "REBUILD" {
+        // While members failed, the server may have stopped or started. An evacuation hides its state,
+        // and so does the move of a drain.
+        if self.w.now != began || matches!(before, "REBUILD" | "RESIZE") {
             let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
             let state = &shown["OS-EXT-STS:vm_state"];
             let is_shut_down = shown["OS-EXT-STS:power_state"] == 4;
@@ -676,7 +677,21 @@ impl Run {
             was_right = is_right;
         }
 
+        if self.is_verbose {
+            self.print_servers();
+        }
         self.check().and(Err("it does not come to rest".into()))
+    }
+
+    fn print_servers(&self) {
+        let Some(state) = self.w.state() else { return };
+        for s in state.compute.servers.iter().filter(|s| s.ended.is_none()) {
+            println!(
+                "{}: {:?}, {:?} on {:?}, {:?}, {:?}",
+                s.id, s.vm_state, s.power, s.host, s.desired, s.task
+            );
+        }
+        state.compute.actions.iter().for_each(|action| println!("{action:?}"));
     }
 
     fn resume_all(&mut self) {
@@ -787,7 +802,7 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 
 #[test]
 fn whatever_fails_in_the_end_the_desired_state_is_reached() {
-    let seeds = testkit::seeds([2, 783, 1003, 1191, 700_409]);
+    let seeds = testkit::seeds([2, 783, 1003, 1009, 1191, 700_409]);
     let count = seeds.len();
 
     let mut outcomes = Outcomes::new();

@@ -450,6 +450,25 @@ fn a_mark_that_comes_after_the_refusal_lets_no_guest_go_on() {
 }
 
 #[test]
+fn a_server_that_is_shelved_while_its_next_host_awaits_the_mark_keeps_a_volume_that_was_attaching() {
+    let mut s = Scene::attached();
+    let body = json!({"volume": {"size": 1, "volume_type": "ceph"}});
+    let second = id_of(&s.w.ok(Post, &format!("{}/volumes", s.root), body));
+    s.action(retype("fast"));
+    s.until_pivot();
+    s.w.power_cut(0);
+    s.w.ok(Post, &s.attachments(), json!({"volumeAttachment": {"volumeId": second}}));
+    s.server_action(json!({"shelve": null}));
+
+    until(&mut s.w, |w| !w.hosts[1].desired.servers.is_empty());
+    s.w.stalled = s.w.now + Duration::from_secs(20);
+    settle(&mut s.w, &s.server, "SHELVED_OFFLOADED");
+    s.until("migration_status", "success");
+    s.volume = second;
+    s.until("status", "in-use");
+}
+
+#[test]
 fn the_guest_of_a_deleted_server_loses_the_new_image_too() {
     let mut s = Scene::attached();
     s.action(retype("fast"));
