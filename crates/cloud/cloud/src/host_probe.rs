@@ -34,7 +34,7 @@ pub async fn check_failed(leader: &Leadership, host: &HostProbe) -> Result<HostS
 
     let mut signs = HostSigns { machine_answers, record: RecordSign::Unknown, watches: Vec::new() };
     if host.needs_storage(machine_answers) {
-        let watches = host.disks.iter().map(|disk| watch_sign(leader, host, disk, machine_answers));
+        let watches = host.disks.iter().map(|disk| watch_sign(leader, host, disk));
         let (record, watches) = tokio::join!(record_sign(leader, host), join_all(watches));
         signs.record = record;
         signs.watches = watches;
@@ -79,12 +79,7 @@ async fn record_sign(leader: &Leadership, host: &HostProbe) -> RecordSign {
     }
 }
 
-async fn watch_sign(
-    leader: &Leadership,
-    host: &HostProbe,
-    disk: &Location,
-    machine_answers: bool,
-) -> WatchSign {
+async fn watch_sign(leader: &Leadership, host: &HostProbe, disk: &Location) -> WatchSign {
     let image = disk.image.clone();
     let addresses = host.addresses.clone();
     let identity = host.target.identity.filter(|_| disk.cluster().is_none());
@@ -92,11 +87,10 @@ async fn watch_sign(
         Some(identity) => HostIdentity::of_client(client) == Some(identity),
         None => addr.sock.is_some_and(|sock| addresses.contains(&sock.ip())),
     };
-    let notify = (!machine_answers).then_some(NOTIFY_TIMEOUT);
 
     let ask = leader.run([&disk.pool], async move |[pool]| {
         let pool = Pool { timeout: Some(REQUEST_TIMEOUT), ..pool };
-        client_lives(&pool, &image, &is_of_host, notify).await.at(&image)
+        client_lives(&pool, &image, &is_of_host, NOTIFY_TIMEOUT).await.at(&image)
     });
 
     match timeout(SIGN_TIMEOUT, ask).await {

@@ -21,6 +21,8 @@ use types::Utime;
 const LATE: Duration = Duration::from_secs(10);
 /// The probe begins so long before the timeout ends.
 const PROBE_LEAD: Duration = Duration::from_secs(8);
+/// An agent has lacked the storage for at least so long when it says so: two renewals have timed out.
+const LOSS_UNNOTICED: Duration = Duration::from_secs(8);
 /// An older verdict of a probe raises no fence.
 const VERDICT_MAX: Duration = Duration::from_secs(10);
 /// The pause while a fence waits for other hosts.
@@ -219,10 +221,10 @@ impl Check<'_> {
         let timeout = self.options.timeout_at(state.level());
         match state.compute.host_faults.get(host) {
             Some(fault) if fault.kind == HostFaultKind::Booting => None,
-            // Its watches outlast the timeout, so an earlier probe would be in vain.
+            // No earlier probe: if the storage itself is down, the other hosts get time to say so.
             Some(fault) if fault.kind == HostFaultKind::NoStorage => {
-                let alone = Timestamp::from(self.now).since(fault.since).min(self.since_storage_outage);
-                let left = timeout.saturating_sub(alone);
+                let lost = Timestamp::from(self.now).since(fault.since) + LOSS_UNNOTICED;
+                let left = timeout.saturating_sub(lost.min(self.since_storage_outage));
                 Some(Countdown { to_probe: left, to_fence: left })
             }
             _ => {

@@ -68,18 +68,19 @@ pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fai
     }
 }
 
-/// True if a client of some host watches an image. With a time it must also answer a notify.
+/// True if a client of some host watches an image, and answers a notify in time.
 pub async fn client_lives<R: Host>(
     pool: &Pool<R>,
     name: &str,
     is_of_host: impl Fn(EntityName, &EntityAddr) -> bool,
-    notify: Option<Duration>,
+    time: Duration,
 ) -> Result<bool, Errno> {
     let header = names::header(&id(pool, name).await?.ok_or(Errno::ENOENT)?);
     let mut watchers = pool.watchers(header.clone()).await?;
     watchers.retain(|watcher| is_of_host(watcher.name, &watcher.addr));
-
-    let Some(time) = notify.filter(|_| !watchers.is_empty()) else { return Ok(!watchers.is_empty()) };
+    if watchers.is_empty() {
+        return Ok(false);
+    }
 
     // Each librbd answers this one, and only reads the header again.
     let (result, replies) = pool.notify(header, News::HeaderUpdated.write(), time).await;

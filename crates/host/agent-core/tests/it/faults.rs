@@ -2,6 +2,7 @@
 
 use crate::members::SLOTS;
 use crate::world::{STEP, World};
+use http_core::Answer;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -26,6 +27,9 @@ pub enum Fault {
     Loss,
 }
 
+/// An agent turns to another member when its own has been mute for so long.
+const AGENT_PATIENCE: Duration = Duration::from_secs(3);
+
 /// The faults of one host.
 #[derive(Default)]
 pub struct Faults {
@@ -34,6 +38,8 @@ pub struct Faults {
     is_dropping: bool,
     /// The time that its clock has missed.
     clock_lag: Duration,
+    /// For how long its programs have answered nobody.
+    mute_for: Duration,
 }
 
 impl Faults {
@@ -80,6 +86,27 @@ impl World {
 
             if self.now.subsec_nanos() == 0 {
                 host.faults.is_dropping = host.faults.has(Fault::Loss) && self.rng.chance(400);
+            }
+
+            let is_mute = host.faults.is_frozen() || host.faults.has(Fault::NoOutbound);
+            host.faults.mute_for = if is_mute { host.faults.mute_for + STEP } else { Duration::ZERO };
+        }
+
+        if self.is_hyperconverged {
+            self.leave_mute_members();
+        }
+    }
+
+    fn leave_mute_members(&mut self) {
+        let mute: Vec<bool> = self.hosts.iter().map(|host| host.faults.mute_for >= AGENT_PATIENCE).collect();
+        for host in self.hosts.iter_mut().filter(|host| !host.faults.is_frozen()) {
+            let report = host.report_in_flight.as_ref().map(|(number, _)| *number);
+            for number in report.into_iter().chain(host.waits) {
+                if self.pending.get(&number).is_some_and(|member| mute.get(*member) == Some(&true)) {
+                    self.pending.remove(&number);
+                    self.answers.insert(number, Answer::empty(503));
+                    host.is_heartbeat_due = true;
+                }
             }
         }
     }

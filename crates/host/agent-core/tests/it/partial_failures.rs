@@ -54,7 +54,7 @@ fn servers_run_again_20_s_after_a_power_cut_and_30_s_after_the_leaders() {
 }
 
 #[test]
-fn a_host_whose_machine_answers_is_fenced_when_its_guests_watches_have_lapsed() {
+fn a_host_whose_machine_answers_is_fenced_when_its_guests_answer_the_storage_no_more() {
     let faults = [Fault::Frozen, Fault::FrozenWithClock, Fault::NoStorage, Fault::NoOutbound];
     for (fault, host) in faults.into_iter().flat_map(|fault| [(fault, 1), (fault, 0)]) {
         let (mut w, id) = hyperconverged(2, host);
@@ -62,7 +62,8 @@ fn a_host_whose_machine_answers_is_fenced_when_its_guests_watches_have_lapsed() 
 
         let seconds = time(&mut w, runs_elsewhere(&id, host));
         println!("{fault:?} at host {host}: {seconds} s");
-        assert!((30..60).contains(&seconds), "{fault:?} at host {host}: {seconds} s");
+        let limit = if host == 0 { 45 } else { 30 };
+        assert!((15..=limit).contains(&seconds), "{fault:?} at host {host}: {seconds} s");
         assert_eq!(w.fences.blocklist, [address(host)].into());
         await_return(&mut w, &id);
     }

@@ -10,8 +10,6 @@ use std::time::Duration;
 
 /// An agent gives a renewal up after so long.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(4);
-/// A watch outlives its client by so long.
-const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The leader watches a record for so long.
 const RECORD_WINDOW: Duration = Duration::from_secs(5);
 /// A probe of a dead machine takes so long, with that window.
@@ -94,17 +92,16 @@ impl World {
             Some((at, sign)) if self.now < at + RECORD_WINDOW => sign,
             _ => RecordSign::Lapsed,
         };
-        let watches = probe.disks.iter().map(|disk| self.watch_sign(n, disk, machine_answers)).collect();
+        let watches = probe.disks.iter().map(|disk| self.watch_sign(n, disk)).collect();
         HostSigns { machine_answers, record, watches }
     }
 
-    fn watch_sign(&self, n: usize, disk: &Location, machine_answers: bool) -> WatchSign {
+    fn watch_sign(&self, n: usize, disk: &Location) -> WatchSign {
         let image = disk.to_string();
         let is_open = self.domains(n).values().any(|m| m.state.is_active() && m.disks.contains_key(&image));
 
-        // Without an answer of its machine, a guest must answer a notify.
-        let grace = if machine_answers { WATCH_TIMEOUT } else { RECORD_WINDOW };
-        if is_open && self.now < self.hosts[n].record.watched_at + grace {
+        // A guest must answer the notify, which is sent when the window begins.
+        if is_open && self.now < self.hosts[n].record.watched_at + RECORD_WINDOW {
             WatchSign::Alive
         } else {
             WatchSign::Lapsed
