@@ -7,7 +7,7 @@
 use crate::common::need_admin;
 use crate::writers::check_unused;
 use crate::{half_written, move_status, moves, work};
-use cloud_state::volume::{AttachmentsBy, Status, Task, Volume};
+use cloud_state::volume::{AttachmentsBy, Status, Task, TransfersBy, Volume};
 use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
@@ -44,6 +44,11 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
     let now = Timestamp::from(ctx.now);
     if let Some(value) = f.text("status", 1..=255)? {
         let status = Status::parse(&value.to_lowercase());
+        // An offer ends when its volume leaves this status, and no reset brings it back.
+        if status == Some(Status::AwaitingTransfer) && v.status != Status::AwaitingTransfer {
+            state.volume.transfers.remove_by(TransfersBy::Volume(&v.id));
+        }
+
         v.status =
             status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {value}")))?;
         if matches!(v.status, Status::ErrorManaging | Status::Downloading) {

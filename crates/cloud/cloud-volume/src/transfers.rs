@@ -1,45 +1,49 @@
 //! Transfers: a volume goes to another project. Whoever has the key takes it.
 
-use crate::common::{answer_list, body, display_text, flag, links, listable, lost, project};
+use crate::common::{Body, CountedPage, counted_page, invalid, links_of, listable, lost, project};
 use crate::find;
 use crate::moves::own_snapshots;
 use crate::quotas::{check, check_size};
+use cloud_api::volume::transfers::{self as api, AcceptTransfer, NewTransfer, TransferResponse};
+use cloud_api::{Accepted, Success};
+use cloud_route::Deferred;
 use cloud_state::list::Candidates;
 use cloud_state::volume::{
     BootSettings, Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume,
 };
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Halt, State};
 use data_encoding::HEXLOWER;
-use http_core::{Answer, Fault, Fields};
+use http_core::Fault;
 use levels::CloudLevel;
-use serde_json::{Map, Value, json};
 use subtle::ConstantTimeEq;
 
 /// Characters of a key.
 const KEY_LEN: usize = 16;
 
-fn short_json(ctx: &Ctx<'_>, t: &Transfer) -> Map<String, Value> {
+fn summary(ctx: &Ctx<'_>, t: &Transfer) -> api::TransferSummary {
     let project = ctx.caller().project().unwrap_or_default();
-    let body = json!({
-        "id": t.id, "volume_id": t.volume, "name": t.name, "links": links(ctx, project, "os-volume-transfer", &t.id),
-    });
-    body.as_object().cloned().unwrap_or_default()
+    api::TransferSummary {
+        id: t.id.as_str().into(),
+        volume_id: t.volume.as_str().into(),
+        name: t.name.clone(),
+        links: links_of(ctx, project, "os-volume-transfer", &t.id),
+    }
 }
 
-fn json(ctx: &Ctx<'_>, t: &Transfer) -> Value {
-    let mut body = short_json(ctx, t);
-    body.insert("created_at".into(), t.created.micros().into());
-    if ctx.is_from(55) {
-        body.insert("no_snapshots".into(), t.no_snapshots.into());
+fn view(ctx: &Ctx<'_>, t: &Transfer) -> api::Transfer {
+    let api::TransferSummary { id, volume_id, name, links } = summary(ctx, t);
+    api::Transfer {
+        id,
+        volume_id,
+        name,
+        links,
+        created_at: t.created.micros(),
+        no_snapshots: t.no_snapshots,
+        destination_project_id: None,
+        source_project_id: t.from.clone(),
+        accepted: false,
+        auth_key: None,
     }
-
-    if ctx.is_from(57) {
-        body.insert("destination_project_id".into(), Value::Null);
-        body.insert("source_project_id".into(), t.from.as_str().into());
-        body.insert("accepted".into(), false.into());
-    }
-
-    Value::Object(body)
 }
 
 fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Transfer>, Fault> {
@@ -47,15 +51,19 @@ fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Transfer
 }
 
 /// `GET /v3/{project_id}/os-volume-transfer`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, state, "transfers", "Transfer", listed(ctx, state)?, |t| {
-        Value::Object(short_json(ctx, t))
-    })
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::TransferSummaries>, Halt> {
+    let show = |t: &Transfer| summary(ctx, t);
+    let CountedPage { items, links, count } =
+        counted_page(ctx, state, "Transfer", &listed(ctx, state)?, show)?;
+    Ok(Success::new(api::TransferSummaries { transfers: items, links, count }))
 }
 
 /// `GET /v3/{project_id}/os-volume-transfer/detail`.
-pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, state, "transfers", "Transfer", listed(ctx, state)?, |t| json(ctx, t))
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Transfers>, Halt> {
+    let show = |t: &Transfer| view(ctx, t);
+    let CountedPage { items, links, count } =
+        counted_page(ctx, state, "Transfer", &listed(ctx, state)?, show)?;
+    Ok(Success::new(api::Transfers { transfers: items, links, count }))
 }
 
 /// The transfer's id is enough to find it: the one that accepts it does not have the volume yet.
@@ -70,15 +78,23 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Transfer, Fault> {
 }
 
 /// `GET /v3/{project_id}/os-volume-transfer/{transfer_id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(Answer::json(200, &json!({"transfer": json(ctx, find(ctx, state)?)})))
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<TransferResponse>, Halt> {
+    Ok(Success::new(TransferResponse { transfer: view(ctx, find(ctx, state)?) }))
 }
 
 /// `POST /v3/{project_id}/os-volume-transfer`: the only answer that has the key.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = body(ctx, "transfer")?;
-    let f = Fields(&body);
-    let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?.clone();
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Body(new): Body<NewTransfer>,
+) -> Result<Accepted<TransferResponse>, Halt> {
+    let no_snapshots = new.no_snapshots?.unwrap_or(false);
+    // To drop it would give away the snapshots that the caller wants to keep.
+    if no_snapshots && !ctx.is_from(55) {
+        return Err(invalid("no_snapshots needs microversion 3.55").into());
+    }
+
+    let v = find::volume(ctx, state, &new.volume_id?)?.clone();
     if v.status != Status::Available {
         return Err(Fault::bad_request("Invalid volume: status must be available").into());
     }
@@ -93,7 +109,6 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     drop(snapshots);
     crate::move_status::check_idle(state, &v.id)?;
 
-    let no_snapshots = flag(f, "no_snapshots")?.unwrap_or(false) && ctx.is_from(55);
     if no_snapshots {
         check_snapshots_can_stay(state, &v)?;
     }
@@ -105,18 +120,17 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let transfer = Transfer {
         id: ctx.new_uuid(),
         volume: v.id.clone(),
-        name: display_text(f, "name")?,
+        name: new.name?,
         key: key.clone(),
         from: v.project.clone(),
         no_snapshots,
         created: ctx.now.into(),
     };
 
-    let mut shown = json(ctx, &transfer);
-    shown["auth_key"] = key.into();
+    let shown = api::Transfer { auth_key: Some(key), ..view(ctx, &transfer) };
     state.volume.transfers.put(transfer);
     state.volume.save(Volume { status: Status::AwaitingTransfer, updated: Some(ctx.now.into()), ..v });
-    Ok(Answer::json(202, &json!({"transfer": shown})))
+    Ok(Accepted::new(TransferResponse { transfer: shown }))
 }
 
 /// Snapshots that stay with their project still lie in the volume, and share its key.
@@ -145,21 +159,25 @@ fn free(ctx: &Ctx<'_>, state: &mut State, volume: &str) {
 }
 
 /// `DELETE /v3/{project_id}/os-volume-transfer/{transfer_id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let t = find(ctx, state)?.clone();
     let holds_volume = state.volume.volumes.get(&t.volume).is_some_and(|v| is_open(&state.volume, &t, v));
     state.volume.transfers.remove(&t.id);
     if holds_volume {
         free(ctx, state, &t.volume);
     }
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 /// `POST /v3/{project_id}/os-volume-transfer/{transfer_id}/accept`.
-pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn accept(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<AcceptTransfer>>,
+) -> Result<Accepted<api::TransferSummaryResponse>, Halt> {
     let t = any(ctx, state)?.clone();
-    let body = body(ctx, "accept")?;
-    let key = Fields(&body).need_text("auth_key", 1..=255)?;
+    let Body(acceptance) = body?;
+    let key = acceptance.auth_key?;
     if !bool::from(key.as_bytes().ct_eq(t.key.as_bytes())) {
         let message = format!("Invalid auth key: Attempt to transfer {} with invalid auth key.", t.id);
         return Err(Fault::bad_request(message).into());
@@ -198,5 +216,5 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.volume.save(Volume { project, user, ..v });
     state.volume.transfers.remove_by(TransfersBy::Volume(&volume));
     free(ctx, state, &volume);
-    Ok(Answer::json(202, &json!({"transfer": short_json(ctx, &t)})))
+    Ok(Accepted::new(api::TransferSummaryResponse { transfer: summary(ctx, &t) }))
 }

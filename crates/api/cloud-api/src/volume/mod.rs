@@ -6,6 +6,7 @@ pub mod groups;
 pub mod messages;
 pub mod quotas;
 pub mod snapshots;
+pub mod transfers;
 pub mod types;
 pub mod volumes;
 

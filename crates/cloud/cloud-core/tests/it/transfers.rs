@@ -73,6 +73,22 @@ fn an_offer_does_not_outlive_a_reset_of_its_volume() {
 }
 
 #[test]
+fn a_second_reset_does_not_revive_an_offer() {
+    let mut d = Deal::new();
+    let offer = d.offer(false);
+    d.reset("available");
+    d.reset("awaiting-transfer");
+    assert_eq!(d.accept(&offer), 404);
+}
+
+#[test]
+fn an_old_microversion_refuses_to_keep_snapshots() {
+    let Deal { mut w, giver, volume, .. } = Deal::new();
+    let body = json!({"transfer": {"volume_id": volume, "no_snapshots": true}});
+    assert_eq!(w.call(&giver.token, Post, "/volume/v3/os-volume-transfer", body).status, 400);
+}
+
+#[test]
 fn the_takers_limit_for_one_volume_binds() {
     let mut d = Deal::new();
     let quotas = format!("os-quota-sets/{}", d.taker.project);
