@@ -20,6 +20,8 @@ use core::net::IpAddr;
 use http_core::Fault;
 
 const OWNER: &str = "network:floatingip";
+/// The kind of fault for a port whose subnet has no router to the external network.
+pub const UNREACHABLE: &str = "ExternalGatewayForFloatingIPNotFound";
 /// With the last dot.
 const FQDN_MAX: usize = 254;
 
@@ -139,7 +141,7 @@ pub fn target(
             "External network {} is not reachable from subnet {}.  Therefore, cannot associate Port {} with a Floating IP.",
             of.network, ip.subnet, port.id
         );
-        fault(404, "ExternalGatewayForFloatingIPNotFound", message)
+        fault(404, UNREACHABLE, message)
     })?;
     Ok(Target { port: port.id.clone(), fixed: ip.address, router })
 }

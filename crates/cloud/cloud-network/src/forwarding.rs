@@ -90,7 +90,11 @@ fn store(
     let port = required("internal_port_id", new.internal_port_id.or(old.map(|f| f.port.clone())))?;
     let kept = old.filter(|f| f.port == port).map(|f| IpAddr::V4(*f.internal.ip()));
     let target =
-        floating::target(all, &Visibility::of(ctx), &parent, &port, new.internal_ip_address.or(kept))?;
+        floating::target(all, &Visibility::of(ctx), &parent, &port, new.internal_ip_address.or(kept));
+    // The port's lack of a router is 404 for a floating IP, and 400 for a forwarding.
+    let is_unreachable = |fault: &Fault| fault.kind == floating::UNREACHABLE;
+    let target =
+        target.map_err(|fault| if is_unreachable(&fault) { refused(&fault.message) } else { fault })?;
 
     if let Some(other) = all.floating.by(FloatingBy::Port(&port)).next() {
         let message = format!("Port {port} already has the floating IP {}.", other.address);

@@ -4,7 +4,7 @@ use crate::input::{self, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
-use crate::{dependents, dns, qos, quotas, segments, sharing};
+use crate::{dependents, dns, groups, qos, quotas, segments, sharing};
 use cloud_api::network::about::Agent;
 use cloud_api::network::{Create, Resource, Update, networks as api};
 use cloud_api::{Json, Success};
@@ -184,6 +184,8 @@ pub fn create_one(
     set(ctx, state, visibility, &mut n, new.settings)?;
 
     let rendered = api::Network { is_default: Some(n.is_default), ..shown(&state.network, visibility, &n) };
+    // From now on administrators see that group, too.
+    groups::ensure_default(&mut state.network, &n.project, ctx.now);
     state.network.networks.put(n);
     Ok(rendered)
 }

@@ -222,7 +222,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let id = find(all, &Visibility::of(ctx), ctx.param("id"))?.id.clone();
     if all.subnets.by(SubnetsBy::Pool(&id)).next().is_some() {
         let message = format!("Unable to delete subnet pool: Subnet pool has existing allocations: {id}.");
-        return Err(fault(409, "SubnetPoolDeleteError", message).into());
+        return Err(fault(400, "SubnetPoolDeleteError", message).into());
     }
 
     all.pools.remove(&id);

@@ -35,16 +35,19 @@ struct Rule {
     remote_group_id: Option<String>,
 }
 
-fn rule_view(state: &State, rule: Rule) -> api::Rule {
+/// `own` describes the rule's group.
+fn rule_view(state: &State, rule: Rule, own: impl Fn() -> Option<api::RemoteGroup>) -> api::Rule {
     let (from_port, to_port) = match (rule.protocol.as_deref(), rule.port_range_min, rule.port_range_max) {
         (Some("tcp" | "udp"), None, None) => (Some(1), Some(65_535)),
         (Some(_), min, max) => (min.or(Some(-1)), max.or(Some(-1))),
         (None, min, max) => (min, max),
     };
 
-    let remote = rule.remote_group_id.and_then(|id| state.network.groups.get(&id));
-    let group =
-        remote.map(|g| api::RemoteGroup { name: Some(g.name.clone()), tenant_id: Some(g.project.clone()) });
+    // The group `default` is shown before it is stored, and its rules then name only itself.
+    let group = rule.remote_group_id.and_then(|id| match state.network.groups.get(&id) {
+        Some(g) => Some(api::RemoteGroup { name: Some(g.name.clone()), tenant_id: Some(g.project.clone()) }),
+        None => own(),
+    });
     let everybody = if rule.ethertype == "IPv6" { "::/0" } else { "0.0.0.0/0" };
     let cidr = group.is_none().then(|| rule.remote_ip_prefix.unwrap_or_else(|| everybody.to_owned()));
     api::Rule {
@@ -61,7 +64,8 @@ fn rule_view(state: &State, rule: Rule) -> api::Rule {
 fn view(state: &State, group: Group) -> api::SecurityGroup {
     let Group { id, name, description, tenant_id, security_group_rules } = group;
     let ingress = security_group_rules.into_iter().filter(|rule| rule.direction == "ingress");
-    let rules = ingress.map(|rule| rule_view(state, rule)).collect();
+    let own = || Some(api::RemoteGroup { name: Some(name.clone()), tenant_id: Some(tenant_id.clone()) });
+    let rules = ingress.map(|rule| rule_view(state, rule, own)).collect();
     api::SecurityGroup { id, name, description, tenant_id, rules }
 }
 
@@ -164,7 +168,7 @@ pub fn create_rule(
 
     let call = network(Method::Post, "security-group-rules").resource("security_group_rule", fields);
     let rule = call.change(ctx, state)?.field("security_group_rule")?;
-    Ok(Success::new(api::RuleResponse { security_group_rule: rule_view(state, rule) }))
+    Ok(Success::new(api::RuleResponse { security_group_rule: rule_view(state, rule, || None) }))
 }
 
 /// `DELETE /os-security-group-rules/{id}`.
