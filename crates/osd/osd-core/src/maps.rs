@@ -174,7 +174,10 @@ impl OsdCore {
                 let up_from = map.info(me).map_or(Epoch(0), |i| i.up_from);
                 if up_from > self.mon.boot_epoch {
                     self.phase = Phase::Active;
-                    self.reach = None;
+                    // After a fault of the network, TCP may need minutes to resume the old session.
+                    if self.reach.take().is_some() {
+                        self.dial_mgr();
+                    }
                     self.leases.booted(up_from);
                     self.sb.mounted = up_from;
                     // Space messages that were sent on sessions that have ended may be lost.

@@ -24,10 +24,15 @@ impl OsdCore {
     pub(crate) fn on_mgr_map(&mut self, map: &MgrMap) {
         let addrs = (map.available && !map.active_addrs.is_empty()).then(|| map.active_addrs.clone());
         if addrs != self.mgr.addrs {
-            self.mgr.addrs = addrs.clone();
-            self.mgr.open = false;
-            self.out.push(OsdEffect::ConnectMgr(addrs));
+            self.mgr.addrs = addrs;
+            self.dial_mgr();
         }
+    }
+
+    /// Replaces the session with the manager.
+    pub(crate) fn dial_mgr(&mut self) {
+        self.mgr.open = false;
+        self.out.push(OsdEffect::ConnectMgr(self.mgr.addrs.clone()));
     }
 
     pub(crate) fn on_mgr_opened(&mut self) {

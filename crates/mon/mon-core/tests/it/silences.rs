@@ -149,6 +149,29 @@ fn min_size_is_given_up_only_after_the_whole_grace() {
 }
 
 #[test]
+fn a_pool_without_a_spare_copy_keeps_no_other_waiting() {
+    let mut c = Hosts::new(3);
+    c.run(json!({"prefix": "osd pool set", "pool": "p", "var": "min_size", "val": "3"}));
+    c.lose_last_host();
+    assert!(c.down().is_empty(), "no pool would gain");
+
+    c.run(json!({"prefix": "osd pool create", "pool": "q", "pg_num": 8, "pool_type": "replicated", "rule": "r"}));
+    c.lose_last_host();
+    assert_eq!(c.down(), [4, 5]);
+}
+
+#[test]
+fn health_ignores_a_report_from_before_its_senders_boot() {
+    let mut c = Hosts::new(3);
+    let before = c.epoch();
+    c.lose_last_host();
+    c.boot_last_host();
+
+    c.report_on(before, 4, &[unreachable(0, 6)]);
+    assert!(!c.health().contains("OSD_NETWORK_FAULT"), "{}", c.health());
+}
+
+#[test]
 fn nodown_and_an_osd_of_stock_keep_the_old_timers() {
     let mut c = Hosts::new(3);
     c.run(json!({"prefix": "osd set", "key": "nodown"}));
@@ -250,6 +273,21 @@ fn no_host_is_held_down_while_a_pg_lacks_members() {
     c.run(json!({"prefix": "osd down", "ids": ["0"]}));
     c.boot(4, c.epoch());
     assert_eq!(c.down(), [0, 5]);
+}
+
+#[test]
+fn no_host_is_held_down_while_the_verdict_on_another_waits_for_it() {
+    let mut c = Hosts::new(3);
+    for _ in 0..3 {
+        c.boot_last_host();
+        c.w.advance(10);
+        c.lose_last_host();
+    }
+
+    c.report(0, &[unreachable(2, 3), unreachable(3, 3)]);
+    assert_eq!(c.down(), [4, 5]);
+    c.boot_last_host();
+    assert!(c.down().is_empty());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use super::flaps::FlapLimits;
 use super::verdict::Accusation;
-use super::{FORGET_AFTER, Silences};
+use super::{FORGET_AFTER, Silences, has_booted_since};
 use crate::state::View;
 use messages::silence::{HbNet, Silence};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,8 +36,12 @@ impl Silences {
 
     fn check_network(&self, v: &View, out: &mut HealthCheckMap) {
         let map = &v.osd.map;
-        let is_current =
-            |osd: OsdId, report: &super::Report| map.exists(osd) && v.now.since(report.at) < FORGET_AFTER;
+
+        // TCP may deliver a report long after the fault has ended.
+        let is_current = |osd: OsdId, report: &super::Report| {
+            let is_fresh = v.now.since(report.at) < FORGET_AFTER && !has_booted_since(map, osd, report.epoch);
+            map.exists(osd) && is_fresh
+        };
 
         // An OSD that is up, and whose pings arrive, has a slow peer and not a bad network.
         let is_fault = |a: &Accusation| a.peer.silence != Silence::Unanswered || !map.is_up(a.by);

@@ -8,6 +8,8 @@ use types::{Epoch, OsdId, PgId};
 struct ActingSet {
     osds: Vec<OsdId>,
     min_size: usize,
+    /// Its pool can do without one of its copies.
+    has_spare: bool,
 }
 
 impl ActingSet {
@@ -25,10 +27,16 @@ pub(super) struct Margin {
 
 impl Margin {
     /// True when each PG that serves with the OSDs that are up in `pending` also does without `osds`.
+    ///
+    /// A pool without a spare copy stands still at any failure, so it keeps no other pool waiting.
     pub fn can_spare(&mut self, map: &OsdMap, pending: &OsdMap, osds: &[OsdId]) -> bool {
         let is_up = |osd: OsdId| pending.is_up(osd);
         let stays_up = |osd: OsdId| is_up(osd) && !osds.contains(&osd);
-        self.sets(map).iter().all(|set| set.serves(stays_up) || !set.serves(is_up))
+        let sets = self.sets(map);
+
+        let any_has_spare = sets.iter().any(|set| set.has_spare);
+        let mut counted = sets.iter().filter(|set| set.has_spare || !any_has_spare);
+        counted.all(|set| set.serves(stays_up) || !set.serves(is_up))
     }
 
     /// True when a PG has too few members to serve.
@@ -56,9 +64,9 @@ fn acting_sets(map: &OsdMap) -> Vec<ActingSet> {
     for (id, pool) in map.pools.iter() {
         let pgs = (0..pool.pg_num).map(|seed| PgId { pool: *id, seed });
         let placements = pgs.filter_map(|pg| map.pg_to_up_acting_osds(pg));
-        sets.extend(
-            placements.map(|placed| ActingSet { osds: placed.acting, min_size: pool.min_size.into() }),
-        );
+        let min_size = pool.min_size.into();
+        let has_spare = pool.min_size < pool.size;
+        sets.extend(placements.map(|placed| ActingSet { osds: placed.acting, min_size, has_spare }));
     }
 
     sets

@@ -44,6 +44,8 @@ pub(crate) struct Silences {
     listens_since: Option<Utime>,
     /// After a fault of the whole network, TCP resumes one connection after the other until then.
     calm_at: Utime,
+    /// Until then a verdict is known to wait, since the PGs cannot spare its OSDs.
+    short_until: Utime,
     flaps: Flaps,
     margin: Margin,
 }
@@ -117,10 +119,21 @@ impl Silences {
         }
 
         candidates.into_iter().find(|verdict| {
-            let is_allowed = verdict.osds.iter().all(|osd| pending.can_mark_down(v, *osd));
-            let is_overdue = verdict.silent_for >= limits.grace;
-            let is_calm = v.now >= self.calm_at;
-            is_allowed && (is_overdue || (is_calm && self.margin.can_spare(&v.osd.map, map, &verdict.osds)))
+            if !verdict.osds.iter().all(|osd| pending.can_mark_down(v, *osd)) {
+                return false;
+            }
+            if verdict.silent_for >= limits.grace {
+                return true;
+            }
+            if v.now < self.calm_at {
+                return false;
+            }
+
+            let can_spare = self.margin.can_spare(&v.osd.map, map, &verdict.osds);
+            if !can_spare {
+                self.short_until = v.now + limits.host_grace;
+            }
+            can_spare
         })
     }
 
@@ -184,7 +197,12 @@ impl Silences {
         }
 
         let is_held = self.flaps.held_until(host, &FlapLimits::of(v)).is_some_and(|until| v.now < until);
-        is_held && !map.is_up(osd) && !self.margin.is_exhausted(map) && !margin::lacks_data(pgs)
+        if !is_held || map.is_up(osd) {
+            return false;
+        }
+
+        let is_needed = v.now < self.short_until || self.margin.is_exhausted(map) || margin::lacks_data(pgs);
+        !is_needed
     }
 }
 
