@@ -3,7 +3,6 @@
 import os
 import signal
 import time
-from pathlib import Path
 
 import pytest
 
@@ -190,8 +189,9 @@ def test_no_false_alarm(hosts, background, burden):
     else:
         for osd in 0, 1:
             hosts.ceph("tell", f"osd.{osd}", "config", "set", "osd_journal_inject_delay", "0.5")
+        # Linux may share the processors by sessions, and each daemon has its own.
         for number in range(4 * len(os.sched_getaffinity(0))):
-            background.start(f"busy-{number}", Path("/bin/sh"), "-c", "while :; do :; done")
+            background.start(f"busy-{number}", "setsid sh -c", "while :; do :; done")
 
     time.sleep(60 * MINUTES)
     writer.goes_on(10)
