@@ -57,7 +57,7 @@ def test_all_tools_work_when_admin_has_a_second_factor(site):
 
     loligo("cloud issue-credential --dir", site.dir, "--passcode", passcode())
     openrc = read_exports(site.dir / "openrc")
-    assert "OS_PASSWORD" not in openrc
+    assert not openrc["OS_PASSWORD"]
 
     loligo("tls status --dir", site.dir)
     site.up("--steward")

@@ -14,7 +14,7 @@ use tls::client_files::variable;
 const AUTH_TYPE: &str = "v3applicationcredential";
 
 /// The password stays as a comment: it may be written nowhere else, and the web page needs it. Terraform
-/// would prefer it to the credential.
+/// would prefer it to the credential, so a shell that has it must forget it.
 fn switch_openrc(text: &str, id: &str, secret: &str) -> String {
     let mut switched = String::new();
     for line in text.lines() {
@@ -25,6 +25,7 @@ fn switch_openrc(text: &str, id: &str, secret: &str) -> String {
         switched += "\n";
     }
 
+    switched += "export OS_PASSWORD=\n";
     switched += &format!("export OS_AUTH_TYPE={AUTH_TYPE}\n");
     switched += &format!("export OS_APPLICATION_CREDENTIAL_ID={id}\n");
     switched += &format!("export OS_APPLICATION_CREDENTIAL_SECRET={secret}\n");
@@ -55,6 +56,8 @@ pub async fn issue(openrc: &Path, passcode: Option<String>) -> anyhow::Result<()
     let login = Openrc::read(openrc)?.with_passcode(passcode);
     let text = fs::read_to_string(openrc)?;
     if variable(&text, "OS_AUTH_TYPE") == Some(AUTH_TYPE) {
+        let remedy = "to replace it, delete the last four lines, and remove the # before the password";
+        login.open().await.with_context(|| format!("the credential of {file} does not log in; {remedy}"))?;
         return Ok(say::line(&format!("{file} has an application credential already"))?);
     }
 

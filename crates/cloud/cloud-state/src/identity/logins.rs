@@ -87,8 +87,11 @@ impl Logins {
     /// The name under which a password is compared, counted and remembered. For a user who can be locked out,
     /// all addresses that have never given the right one share a key: more of them get no more guesses.
     pub fn key(&self, who: &str, client: Option<IpAddr>, can_be_locked: bool) -> String {
-        let own = key_at(who, client);
-        if can_be_locked && !self.right.contains_key(&own) { who.to_owned() } else { own }
+        // An unknown user's id is the client's own text, which must not spell another one's key.
+        let who = who.replace(SEPARATOR, " ");
+
+        let own = key_at(&who, client);
+        if can_be_locked && !self.right.contains_key(&own) { who } else { own }
     }
 
     /// True if this is one of the user's keys.
@@ -160,6 +163,13 @@ mod tests {
         assert!(!l.is_known(&u, &Password::new("q"), "hash"));
         assert!(!l.is_known(&l.key("v", None, false), &p, "hash"));
         assert!(!l.is_known(&l.key("u", "192.0.2.1".parse().ok(), false), &p, "hash"));
+    }
+
+    #[test]
+    fn no_id_spells_the_key_of_a_user_at_an_address() {
+        let l = Logins::new([1; 32]);
+        let key = l.key("u", "192.0.2.1".parse().ok(), false);
+        assert_ne!(l.key(&key, None, true), key);
     }
 
     #[test]
