@@ -262,7 +262,13 @@ fn list(dir: &Path, output: Output) -> anyhow::Result<()> {
 fn add(dir: &Path, Add { name, address, peer, out, own_address, own_peer }: Add) -> anyhow::Result<()> {
     let member = Member::new(&name, address, peer.map_or_else(|| default_peer(address), Ok)?);
     let members = call(dir, &Operation::Add { member, own_api: own_address, own_peer })?;
-    let (access, warning) = match call(dir, &Operation::Invite(name.clone()))? {
+    let invitation = match call(dir, &Operation::Invite(name.clone())) {
+        // The member still runs a release without invitations.
+        Err(e) if format!("{e:#}").contains("unknown variant") => None,
+        answer => answer?,
+    };
+
+    let (access, warning) = match invitation {
         Some(invitation) => (Access::Invitation(invitation), "gives the cloud's secret for an hour"),
         None => (Access::Files(CommonFiles::read(dir)?), "holds the cloud's secret"),
     };

@@ -64,7 +64,7 @@ pub fn agent_secret(host: &str) -> String {
     format!("agent.{host}.secret")
 }
 
-/// The file by which a host joins the cloud. It holds the cloud's secret, and is deleted after its use.
+/// The file by which a host joins the cloud. It gives the cloud's secret, and is deleted after its use.
 pub fn join(host: &str) -> String {
     format!("cloud.{host}.join")
 }
