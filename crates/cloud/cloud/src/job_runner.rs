@@ -25,6 +25,7 @@ use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
+use tokio::time::timeout;
 
 /// Between two sweeps of the trash.
 const SWEEP: Duration = Duration::from_secs(300);
@@ -32,6 +33,8 @@ const SWEEP: Duration = Duration::from_secs(300);
 const RETRY: Duration = Duration::from_secs(3);
 /// Between two looks for the mark of a pivot.
 const PIVOT_WATCH: Duration = Duration::from_secs(1);
+/// A fence waits so long for a pool. Before its barrier comes its owner's record, whose PG may be down.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(8);
 /// Between two checks of an upload.
 const WATCH: Duration = Duration::from_secs(30);
 /// Pieces between the reader of a disk and the writer of its image.
@@ -358,7 +361,10 @@ async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
                 let all = s.backends.values().map(|backend| &backend.pool).chain([&s.disks.pool]);
                 all.filter(|pool| pool.account.cluster == cluster).cloned().collect()
             });
-            let barriers = pools.iter().map(|pool| leader.run([pool], |[pool]| hosts::barrier(pool)));
+            let barriers = pools.iter().map(|pool| async move {
+                let barrier = timeout(BARRIER_TIMEOUT, leader.run([pool], |[pool]| hosts::barrier(pool)));
+                barrier.await.unwrap_or_else(|_| Err(Fail::later(format!("{} does not answer", pool.name))))
+            });
             for fail in join_all(barriers).await.into_iter().filter_map(Result::err) {
                 tracing::warn!("a pool's OSDs have not confirmed the fence: {}", fail.why);
             }

@@ -36,7 +36,7 @@ pub enum RecordSign {
 
 /// What the storage knows about the host's client of one disk.
 ///
-/// A watch outlives its client by 30 s, and again so long after a peering. So the client must answer a notify.
+/// A watch outlives its client by 30 s, and again after a peering. So the client must answer a notify.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchSign {
     Alive,
