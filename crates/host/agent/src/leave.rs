@@ -54,6 +54,7 @@ pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
         servers.iter().map(|id| VirtCommand::Remove(*id)).chain([VirtCommand::Forget(key::uuid(tag))]);
     all(&mut libvirt, removals).await.context("cannot remove the servers' domains")?;
     Kernel::new(tag)?.remove_all().context("cannot remove the cloud's networks")?;
+    hostnet::await_guards_end(tag).context("cannot list the host's filters")?;
     remove_if_exists(&folder.filters()).context("cannot remove the saved filters")
 }
 

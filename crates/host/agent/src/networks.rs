@@ -139,7 +139,7 @@ impl HostNetworks {
             plan.ports.into_iter().map(|p| p.id).filter(|id| !applied.faults.contains_key(id)).collect();
 
         let router_withdrawals =
-            if applied.has_stale_namespace { BTreeSet::new() } else { desired.router_withdrawals.clone() };
+            if applied.has_stale_address { BTreeSet::new() } else { desired.router_withdrawals.clone() };
         Ok(Wiring { wired, router_withdrawals, is_whole: applied.is_whole(), faults: applied.faults })
     }
 }

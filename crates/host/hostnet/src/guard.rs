@@ -3,6 +3,7 @@
 //! The process ends when its input does. A shell, the *keeper*, holds that open. With a saved copy of the
 //! filters both outlive our process, until another guard is in force or the host has no guests' devices.
 
+use crate::program::{self, Failure};
 use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{self, PathBuf};
@@ -14,6 +15,9 @@ use std::time::{Duration, Instant};
 const KEEPER: &str = include_str!("keeper.sh");
 /// The least time between two starts of the process.
 const RESTART: Duration = Duration::from_millis(500);
+/// A keeper looks once a second whether it is still needed.
+const END_TIMEOUT: Duration = Duration::from_secs(10);
+const END_POLL: Duration = Duration::from_millis(50);
 
 /// What a guard protects.
 #[derive(Debug)]
@@ -46,6 +50,24 @@ impl Guard {
         thread::Builder::new().name("guard".to_owned()).spawn(move || supervise(&spec, &reader, &weak))?;
         Ok(Guard { _lifeline: writer })
     }
+}
+
+/// Waits for the end of the guards whose devices have been removed.
+///
+/// # Errors
+/// If `nft` cannot list the tables.
+pub fn await_guards_end(tag: &str) -> Result<(), Failure> {
+    let began = Instant::now();
+    let name = format!(" {tag}-guard");
+    while program::run("nft", &["list", "tables"], "", false)?.contains(&name) {
+        if began.elapsed() > END_TIMEOUT {
+            tracing::warn!("the guard of the guests' filters still runs");
+            break;
+        }
+        thread::sleep(END_POLL);
+    }
+
+    Ok(())
 }
 
 /// A command that no signal to our process group ends, and that keeps none of our folders busy.

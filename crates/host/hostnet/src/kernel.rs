@@ -40,8 +40,8 @@ pub struct Applied {
     pub faults: Faults,
     /// The first command that had no effect.
     pub undone: Option<String>,
-    /// A namespace that should have gone is still there, so a former router may still answer.
-    pub has_stale_namespace: bool,
+    /// A namespace or an address that should be gone is still there.
+    pub has_stale_address: bool,
 }
 
 impl Applied {
@@ -343,8 +343,9 @@ impl Kernel {
             tracing::error!("the kernel did not do: {line}");
         }
 
-        let has_stale_namespace = left.iter().any(|(line, _)| line.text.starts_with("netns delete "));
-        self.applied = Applied { faults, undone, has_stale_namespace };
+        let is_removal = |text: &str| text.starts_with("netns delete ") || text.starts_with("addr delete ");
+        let has_stale_address = left.iter().any(|(line, _)| is_removal(&line.text));
+        self.applied = Applied { faults, undone, has_stale_address };
         self.last = self.applied.is_whole().then(|| plan.clone());
         self.applied.clone()
     }

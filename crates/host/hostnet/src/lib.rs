@@ -27,6 +27,7 @@ pub mod virtual_ip;
 
 pub use balancers::{Balancers, Reporter};
 pub use firewall::Watch;
+pub use guard::await_guards_end;
 pub use hostnet_core::flows::subport_taps;
 pub use hostnet_core::nat_bridge::NatBridge;
 pub use hostnet_core::{Plan, flows::taps as tracked_taps};
