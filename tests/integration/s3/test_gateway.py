@@ -130,7 +130,8 @@ def test_a_page_can_read_each_refusal_of_a_tenants_key(store, name):
     for version in ("s3", "s3v4"):
         form = client(keys=(keys[0], "wrong"), signature=version).generate_presigned_post(name, "one")
         keyless = {field: value for field, value in form["fields"].items() if field != "key"}
-        answers += [requests.post(form["url"], fields, files={"file": b"x"}, headers=origin) for fields in (form["fields"], keyless)]
+        for fields in (form["fields"], keyless):
+            answers.append(requests.post(form["url"], fields, files={"file": b"x"}, headers=origin))
 
     assert [answer.status_code for answer in answers] == [403, 403, 400, 403, 400]
     assert [answer.headers.get("access-control-allow-origin") for answer in answers] == [origin["origin"]] * 5

@@ -189,11 +189,16 @@ impl Store {
 
     /// Gives back the room of a version, whose removal began at this time. A later count may lack it already.
     pub(crate) fn refund(&self, bucket: &Bucket, removed: &Version, began: u64) {
+        let is_inline = removed.parts == 0 && removed.size <= self.tuning.inline_bytes as u64;
+        let inline_bytes = if is_inline { removed.size } else { 0 };
+        let index_bytes = ROW_BYTES + inline_bytes + removed.attributes.metadata_bytes();
+
         let mut counted = self.counted.borrow_mut();
         for key in [bucket_key(bucket), key::user(&bucket.owner)] {
             if let Some(count) = counted.get_mut(&key).filter(|count| count.taken <= began) {
                 count.usage.objects = count.usage.objects.saturating_sub(1);
                 count.usage.bytes = count.usage.bytes.saturating_sub(removed.size);
+                count.usage.index_bytes = count.usage.index_bytes.saturating_sub(index_bytes);
             }
         }
     }

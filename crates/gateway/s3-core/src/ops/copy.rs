@@ -42,7 +42,13 @@ impl Source {
 
         let of = call.open_bucket(bucket, "x-amz-source-expected-bucket-owner").await?;
         let id = parse_version(id)?;
-        let mut object = call.open_object(&of, name, id, "GetObject", Right::Object("READ")).await?;
+        let mut object = match call.open_object(&of, name, id, "GetObject", Right::Object("READ")).await {
+            // The method is right for the copy's target.
+            Err(error) if error.code == Code::MethodNotAllowed => {
+                return Err(Error::bad_request("A delete marker cannot be copied."));
+            }
+            object => object?,
+        };
         let large = LargeObject::open(call, &of.bucket, name, &mut object).await?;
         let key = DataKey::open(
             object.version.attributes.encryption.as_ref(),

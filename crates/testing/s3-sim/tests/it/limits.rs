@@ -116,6 +116,18 @@ fn a_deletion_makes_room_at_once() {
 }
 
 #[test]
+fn a_deletion_makes_room_in_the_index_at_once() {
+    let rig = Rig::new();
+    rig.ok(request("PUT /bucket"), "");
+    set_default(&rig, "bucket", ("max-size", "10000"));
+
+    for _ in 0..5 {
+        rig.ok(request("PUT /bucket/small"), vec![0; 6000]);
+        rig.ok(request("DELETE /bucket/small"), "");
+    }
+}
+
+#[test]
 fn unfinished_uploads_together_stay_within_the_quota() {
     let rig = furnished();
     set_default(&rig, "user", ("max-size", "3M"));

@@ -103,7 +103,9 @@ pub fn list_tags(edit: &mut Edit<'_>) -> Result<Value> {
 
 pub fn set_description(edit: &mut Edit<'_>) -> Result<()> {
     if let Some(text) = edit.parameters.get("Description") {
-        check_limit(text.len(), DESCRIPTION_BYTES_MAX, "bytes in a description")?;
+        if text.len() > DESCRIPTION_BYTES_MAX {
+            return Err(invalid(format!("Description has up to {DESCRIPTION_BYTES_MAX} bytes.")));
+        }
         edit.entity_mut()?.description = text.to_owned();
     }
     Ok(())
