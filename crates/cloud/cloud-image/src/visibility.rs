@@ -52,7 +52,8 @@ pub fn view(ctx: &Ctx<'_>, state: &State, image: &Image) -> api::Image {
 
     // Stock's services would clone the file by its URL.
     let store = &state.storage().images;
-    let has_url = known.is_some() && image.refusal().is_none() && store.show_direct_url;
+    let may_read = image.status != Status::Deactivated || is_admin(ctx);
+    let has_url = known.is_some() && may_read && image.refusal().is_none() && store.show_direct_url;
     let ceph = ctx.local.ceph.as_ref().filter(|_| has_url);
 
     api::Image {

@@ -212,6 +212,7 @@ fn an_image_is_visible_to_those_that_it_is_for() {
 
     // A deactivated image can be seen, and not read.
     w.ok(&admin, Post, &format!("{path}/actions/deactivate"), Value::Null);
+    assert_eq!(w.ok(&u, Get, &path, Value::Null).get("direct_url"), None);
     assert_eq!(w.call(&u, Get, &format!("{path}/file"), Value::Null).status, 403);
     w.ok(&u, Delete, &path, Value::Null);
     assert_eq!(w.call(&u, Get, &path, Value::Null).status, 404);
