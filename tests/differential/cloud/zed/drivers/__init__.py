@@ -1,0 +1,1 @@
+"""Drivers that do nothing, and succeed where RBD, libvirt and Open vSwitch would."""
