@@ -14,7 +14,7 @@ from differential.engine.calls import REFERENCE, Answer, Call, Names, Transcript
 from differential.engine.campaign import Campaign, Finding
 from differential.engine.judge import judge
 from differential.engine.recorded import Recording
-from differential.engine.sides import _play_call, play
+from differential.engine.sides import play, play_call
 
 KNOWN = known.load(Path(__file__).with_name("known.toml"))
 RECORDED = Path(__file__).with_name("recorded.jsonl")
@@ -50,7 +50,7 @@ def draw(stock: Cloud, seed: int) -> Recording:
     names = Names(stock.begin(), stock.absent)
 
     def send(call: Call) -> Answer:
-        answer = _play_call(stock, call, names)
+        answer = play_call(stock, call, names)
         assert answer is not None
         calls.append(call)
         transcript.append(answer)

@@ -36,12 +36,12 @@ class Side(ABC):
 def play(side: Side, calls: Sequence[Call]) -> Transcript:
     names = Names(side.begin(), side.absent)
     try:
-        return [_play_call(side, call, names) for call in calls]
+        return [play_call(side, call, names) for call in calls]
     finally:
         side.end()
 
 
-def _play_call(side: Side, call: Call, names: Names) -> Answer | None:
+def play_call(side: Side, call: Call, names: Names) -> Answer | None:
     answer = side.send(replace(call, arguments=names.resolve(call.arguments)), names)
     if answer is None:
         return None
