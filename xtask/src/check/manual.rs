@@ -139,7 +139,9 @@ fn named_paths(text: &str) -> impl Iterator<Item = &str> {
 
 fn check_named_paths(tree: &Tree, problems: &mut Vec<String>) {
     // This file's tests name pages that do not exist, and a release's records name that release's pages.
-    let is_exempt = |file: &str| file == file!() || file.starts_with("tests/releases/");
+    // S3's tester has such keys of objects.
+    let folders = ["tests/releases/", "tests/differential/s3/"];
+    let is_exempt = |file: &str| file == file!() || folders.iter().any(|folder| file.starts_with(folder));
     for (file, text) in tree.iter().filter(|(file, _)| !is_exempt(file)) {
         for named in named_paths(text) {
             let (path, anchor) = resolve("", named);

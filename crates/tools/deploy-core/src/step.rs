@@ -38,6 +38,13 @@ pub enum Daemon {
     Agent,
 }
 
+impl Daemon {
+    /// The part of its unit that lets it hold a shared address.
+    pub fn address_drop_in(&self) -> String {
+        format!("/etc/systemd/system/loligo-{self}.service.d/shared-address.conf")
+    }
+}
+
 impl fmt::Display for Daemon {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,7 +1,7 @@
 //! The cloud's members: `loligo cloud member`, `join` and `address` on the package's folder.
 
 use super::system::{TIMEOUT, exists, in_memory, read_output, read_trimmed, run, wait};
-use super::{shared_address, units};
+use super::units;
 use crate::package::THIS_PROGRAM;
 use crate::wire::Files;
 use anyhow::{Context, ensure};
@@ -120,13 +120,6 @@ pub fn join(text: &str) -> anyhow::Result<()> {
     run(&["chmod", "700", &temporary])?;
     run(&["chown", "-R", "loligo:loligo", &temporary])?;
     fs::rename(&temporary, &home).with_context(|| format!("{home} is in the way: move it aside"))
-}
-
-/// Gives the member what it needs to hold the shared address.
-pub fn permit_address() -> anyhow::Result<()> {
-    shared_address::permit(&Daemon::Cloud)?;
-    units::start(&Daemon::Cloud)?;
-    units::await_serving(&Daemon::Cloud)
 }
 
 /// Sets the shared address, or removes it.

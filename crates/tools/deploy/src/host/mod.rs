@@ -141,7 +141,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
             cloud::set_sign_on(desired.as_deref(), files, members::await_spare_if_any)?
         }
         Step::SetProxy(desired) => proxy::set(desired.as_ref(), files)?,
-        Step::PermitAddress => members::permit_address()?,
+        Step::PermitAddress => shared_address::permit_member()?,
         Step::ShareAddress(address) => members::share_address(*address)?,
         Step::BackendPools(user, pools) => given = backends::make_pools(user, pools)?,
         Step::DataPool(pool, code, users) => cloud::make_data_pool(pool, code, users)?,

@@ -6,50 +6,32 @@ use deploy_core::Daemon;
 
 const CAPABILITIES: &str = "[Service]\nAmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW\n";
 
-fn drop_in(daemon: &Daemon) -> String {
-    format!("/etc/systemd/system/loligo-{daemon}.service.d/shared-address.conf")
-}
-
 /// Stops the daemon if it lacks them, so it never runs without what its unit says.
 pub fn permit(daemon: &Daemon) -> anyhow::Result<()> {
     setup::apt_install(&["iproute2"])?;
-    if !read_trimmed(drop_in(daemon)).is_ok_and(|text| text == CAPABILITIES.trim()) {
+    if !read_trimmed(daemon.address_drop_in()).is_ok_and(|text| text == CAPABILITIES.trim()) {
         units::stop(daemon)?;
-        put(&drop_in(daemon), CAPABILITIES, 0o644, "root")?;
+        put(&daemon.address_drop_in(), CAPABILITIES, 0o644, "root")?;
         run(&["systemctl", "daemon-reload"])?;
     }
 
     Ok(())
+}
+
+/// Gives them to the cloud's member, which serves again afterwards.
+pub fn permit_member() -> anyhow::Result<()> {
+    permit(&Daemon::Cloud)?;
+    units::start(&Daemon::Cloud)?;
+    units::await_serving(&Daemon::Cloud)
 }
 
 /// Stops the daemon if it has them.
 pub fn forbid(daemon: &Daemon) -> anyhow::Result<()> {
-    if exists(&drop_in(daemon)) {
+    if exists(&daemon.address_drop_in()) {
         units::stop(daemon)?;
-        std::fs::remove_file(drop_in(daemon))?;
+        std::fs::remove_file(daemon.address_drop_in())?;
         run(&["systemctl", "daemon-reload"])?;
     }
 
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::package::text_of;
-
-    #[test]
-    fn each_drop_in_extends_a_unit_that_admits_it_and_goes_with_the_package() {
-        for daemon in [Daemon::Cloud, Daemon::Iscsi] {
-            let path = drop_in(&daemon);
-            let packaged = path.replace("/etc/", "/usr/lib/").replace(".d/shared-address.conf", "");
-            let unit = text_of(&packaged).unwrap();
-            assert!(unit.contains(" $FLAGS\n"), "{daemon}");
-
-            for key in ["Capabilit", "PrivateNetwork", "PrivateUsers", "RestrictAddressFamilies"] {
-                assert!(!unit.contains(key), "{daemon} has {key}");
-            }
-            assert!(text_of("/DEBIAN/postrm").unwrap().contains(&format!("rm -f {path}\n")), "{daemon}");
-        }
-    }
 }

@@ -6,3 +6,4 @@ mod initial;
 mod passphrases;
 mod pg_reports;
 mod plan_request;
+mod shared_address;
