@@ -33,7 +33,7 @@ fn iscsi_gateways_share_an_address_which_the_clouds_backends_hand_out() {
     let mut conf = String::new();
     for stage in &plan.stages {
         let Stage::Hosts(all) = stage else { continue };
-        for step in all.iter().flat_map(|(_, steps)| steps) {
+        for step in all.values().flatten() {
             if let Step::ApplyBackends(backends) = step {
                 assert!(backends.files().contains(&files::ISCSI.to_owned()));
                 conf = backends.cinder_conf();
