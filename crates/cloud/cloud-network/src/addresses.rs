@@ -85,7 +85,7 @@ pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
 
         let a = address(range.start, number(range.start) + rest);
         if !is_taken(all, &subnet.network, a) {
-            if all.former_addresses.totals(FormerAddressesBy::Ip(&subnet.network, a)).count == 0 {
+            if !is_former(all, &subnet.network, a) {
                 return Some(a);
             }
             last_choice = Some(a);
@@ -95,6 +95,24 @@ pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
     }
 
     last_choice
+}
+
+/// A [`free`] address of the first subnet that has one. Here, too, a router's former address comes last.
+pub fn free_among<'s>(all: &Tables, subnets: &[&'s Subnet], random: u64) -> Option<(&'s Subnet, IpAddr)> {
+    let mut last_choice = None;
+    for &subnet in subnets {
+        let Some(a) = free(all, subnet, random) else { continue };
+        if !is_former(all, &subnet.network, a) {
+            return Some((subnet, a));
+        }
+        last_choice = Some((subnet, a));
+    }
+
+    last_choice
+}
+
+fn is_former(all: &Tables, network: &str, a: IpAddr) -> bool {
+    all.former_addresses.totals(FormerAddressesBy::Ip(network, a)).count > 0
 }
 
 pub fn is_taken(all: &Tables, network: &str, a: IpAddr) -> bool {

@@ -217,12 +217,12 @@ pub fn allocate(
         }
         None => {
             for is_v6 in [false, true] {
-                let mut these = subnets.iter().filter(|s| s.is_v6() == is_v6 && !s.is_auto()).peekable();
-                if these.peek().is_some() {
-                    let free =
-                        |s: &&&Subnet| addresses::free(all, s, random_u64(ctx)).map(|a| (s.id.clone(), a));
-                    let (subnet, address) = these.find_map(|s| free(&s)).ok_or_else(full)?;
-                    ips.push(Fixed { subnet, address });
+                let mut these = subnets.clone();
+                these.retain(|s| s.is_v6() == is_v6 && !s.is_auto());
+                if !these.is_empty() {
+                    let (subnet, address) =
+                        addresses::free_among(all, &these, random_u64(ctx)).ok_or_else(full)?;
+                    ips.push(Fixed { subnet: subnet.id.clone(), address });
                 }
             }
         }

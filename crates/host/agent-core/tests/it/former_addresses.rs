@@ -113,6 +113,29 @@ fn the_addresses_of_a_router_that_is_deleted_while_its_agent_is_down_stay_reserv
 }
 
 #[test]
+fn another_subnets_free_address_goes_before_a_reserved_one() {
+    let mut s = Scene::new();
+    s.w.kill_agent(0);
+    s.delete_router();
+
+    let port = json!({"network_id": s.outer});
+    create(&mut s.w, "port", port.clone());
+
+    // Subnets are tried by their random ids, so some of these come after the first.
+    for n in 0..8 {
+        let pool = json!([{"start": format!("10.0.{n}.2"), "end": format!("10.0.{n}.2")}]);
+        let subnet = json!({
+            "network_id": s.outer, "ip_version": 4, "cidr": format!("10.0.{n}.0/24"), "allocation_pools": pool,
+            "enable_dhcp": false,
+        });
+        create(&mut s.w, "subnet", subnet);
+
+        let made = s.w.ok(Post, &format!("{ROOT}/ports"), json!({"port": port}));
+        assert_eq!(made["port"]["fixed_ips"][0]["ip_address"], format!("10.0.{n}.2"));
+    }
+}
+
+#[test]
 fn a_router_takes_its_own_address_back_while_its_agent_is_down() {
     let mut s = Scene::new();
     s.w.kill_agent(0);
