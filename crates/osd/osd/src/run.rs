@@ -103,7 +103,7 @@ pub fn osd_config(
 
     c.client_bytes_max = config.uint("osd_client_message_size_cap").max(1 << 20);
     c.heartbeat.interval = config.secs("osd_heartbeat_interval");
-    c.heartbeat.grace = config.secs("osd_heartbeat_grace");
+    c.heartbeat.grace = config.secs("osd_heartbeat_grace").max(Duration::from_secs(1));
     c.heartbeat.host_grace = config.secs("osd_heartbeat_host_grace");
     c.beacon_interval = config.secs("osd_beacon_report_interval");
     c.complaint_time = config.secs("osd_op_complaint_time");

@@ -30,7 +30,7 @@ impl Limits {
         let settings = &v.cfg.settings;
         Limits {
             host_grace: settings.secs("osd_heartbeat_host_grace"),
-            grace: settings.secs("osd_heartbeat_grace"),
+            grace: settings.secs("osd_heartbeat_grace").max(Duration::from_secs(1)),
             reporters: (settings.num("mon_osd_min_down_reporters") as usize).max(1),
         }
     }
