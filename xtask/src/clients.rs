@@ -216,7 +216,8 @@ impl Script {
         }
 
         if self.has_directive("needs-package") && std::env::var_os("PROGRAM").is_none() {
-            variables.push(("PACKAGE", deploy::build_package(&loligo, &client_lib::build(profile)?)?));
+            let library = client_lib::build(profile)?;
+            variables.push(("PACKAGE", deploy::build_package(&loligo, &library, None)?));
         }
 
         if self.has_directive("needs-image") {

@@ -1,6 +1,6 @@
 //! `cargo xtask package`, `deploy` and `soak`: the Debian package, and its tests on hosts with systemd.
 
-use crate::{build, client_lib, guest, image, integration, packages, releases, repository, util};
+use crate::{build, client_lib, guest, image, integration, manual, packages, releases, repository, util};
 use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,17 +15,23 @@ fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
     Ok(copy)
 }
 
-/// Packs a program and the library of a folder, and answers the package's path.
-pub fn build_package(program: &Path, library: &Path) -> anyhow::Result<PathBuf> {
+/// Packs a program and the library of a folder, with the manual if one is given, and answers the package's
+/// path.
+pub fn build_package(program: &Path, library: &Path, manual: Option<&Path>) -> anyhow::Result<PathBuf> {
     const OUT: &str = "target/package";
     stripped(&library.join(client_lib::FILE), &format!("{OUT}/{}", client_lib::FILE))?;
     let mut pack = Command::new(stripped(program, &format!("{OUT}/loligo"))?);
-    let path = util::stdout(pack.args(["package", "--client-lib", OUT, "--out", OUT]))?;
+    pack.args(["package", "--client-lib", OUT, "--out", OUT]);
+    if let Some(archive) = manual {
+        pack.arg("--manual").arg(archive);
+    }
+
+    let path = util::stdout(&mut pack)?;
     Ok(util::root().join(path.trim()))
 }
 
-/// Builds `target/package/loligo_VERSION_ARCH.deb` of the program and the library, its repository, and the
-/// container image.
+/// Builds `target/package/loligo_VERSION_ARCH.deb` of the program, the library and the manual, its
+/// repository, and the container image.
 pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
     let program = util::take_value(&mut args, "--loligo")?;
     let library = util::take_value(&mut args, "--client-lib")?;
@@ -38,7 +44,7 @@ pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
     // (The library first: its build links the program side by side with it.)
     let library = library.map_or_else(|| client_lib::build(build::Profile::Dist), |at| Ok(at.into()))?;
     let program = program.map_or_else(|| build::Profile::Dist.loligo(), |path| Ok(path.into()))?;
-    let package = build_package(&program, &library)?;
+    let package = build_package(&program, &library, Some(&manual::build()?))?;
     eprintln!("the apt repository is {}", repository::build(&package, key.as_deref())?.display());
     eprintln!("the container image is {}", image::build(&program)?.display());
     println!("{}", package.display());
@@ -87,7 +93,7 @@ fn lab(args: &mut Vec<String>) -> anyhow::Result<Command> {
 
         if is_selected(args, "debian13") {
             packages::ensure(&["tpm2-tools"])?;
-            script.env("REPOSITORY", repository::build(&build_package(&program, &library)?, None)?);
+            script.env("REPOSITORY", repository::build(&build_package(&program, &library, None)?, None)?);
         }
 
         if is_selected(args, "soak") {

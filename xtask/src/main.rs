@@ -17,6 +17,7 @@ mod guest;
 mod guest_packages;
 mod image;
 mod integration;
+mod manual;
 mod packages;
 mod page;
 mod prepare;
@@ -99,6 +100,11 @@ const TASKS: &[Task] = &[
         name: "package",
         about: "the Debian package, a signed apt repository and the container image, in target/package [--sign-key ID]",
         run: deploy::package,
+    },
+    Task {
+        name: "manual",
+        about: "the manual as a site with a search, in target/manual/html",
+        run: manual::task,
     },
     Task {
         name: "deploy",

@@ -3,7 +3,7 @@
 use crate::build::{Profile, released};
 use crate::clients::Script;
 use crate::cluster::Kind;
-use crate::{client_lib, clients, guest_packages, integration, packages, releases, sim};
+use crate::{client_lib, clients, guest_packages, integration, manual, packages, releases, sim};
 use anyhow::bail;
 
 /// Packages with a program or an example that tests run.
@@ -44,7 +44,10 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
             }
         }
         [flag] if flag == "--packages" => install(&[])?,
-        [flag, tier] if flag == "--packages" && tier == "--long" => install(&Script::all()?)?,
+        [flag, tier] if flag == "--packages" && tier == "--long" => {
+            install(&Script::all()?)?;
+            manual::mdbook()?;
+        }
         [flag] if flag == "--guest-packages" => println!("{}", guest_packages::apt_config()?.display()),
         [flag] if flag == "--lab" => integration::build_lab()?,
         [flag] if flag == "--sims" => sim::build_all()?,

@@ -1,16 +1,17 @@
-//! Checks of the manual: links and their anchors, the index, and the pages that code names.
+//! Checks of the manual: links and their anchors, the indexes, and the pages that code names.
 
 use crate::{git, util};
 use anyhow::Context;
 use std::collections::{BTreeMap, BTreeSet};
 
-const INDEX: &str = "docs/README.md";
+pub const INDEX: &str = "docs/README.md";
+pub const DEVELOPERS_INDEX: &str = "docs/develop/README.md";
 
 /// Paths that code names in other projects' trees.
 const FOREIGN: &[&str] = &["docs/interop/"];
 
 /// The files of the repository with their text, by path. A binary file has no text.
-type Tree = BTreeMap<String, String>;
+pub type Tree = BTreeMap<String, String>;
 
 pub fn read_tree() -> anyhow::Result<Tree> {
     let mut tree = Tree::new();
@@ -48,7 +49,7 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The targets of a page's links and images within the repository.
-fn links(text: &str) -> impl Iterator<Item = &str> {
+pub fn links(text: &str) -> impl Iterator<Item = &str> {
     let outside_code_spans = prose(text).flat_map(|line| line.split('`').step_by(2));
     outside_code_spans
         .flat_map(|part| part.split("](").skip(1))
@@ -74,7 +75,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
 }
 
 /// The path and the anchor that a link on `page` leads to.
-fn resolve<'a>(page: &str, link: &'a str) -> (String, Option<&'a str>) {
+pub fn resolve<'a>(page: &str, link: &'a str) -> (String, Option<&'a str>) {
     let (relative, anchor) = link.split_once('#').map_or((link, None), |(path, anchor)| (path, Some(anchor)));
     if relative.is_empty() {
         return (page.to_owned(), anchor);
@@ -118,11 +119,15 @@ fn check_links(tree: &Tree, problems: &mut Vec<String>) {
 }
 
 fn check_index(tree: &Tree, problems: &mut Vec<String>) {
-    let index = tree.get(INDEX).map_or("", String::as_str);
-    let listed: BTreeSet<String> = links(index).map(|link| resolve(INDEX, link).0).collect();
+    let mut listed = BTreeSet::new();
+    for index in [INDEX, DEVELOPERS_INDEX] {
+        let text = tree.get(index).map_or("", String::as_str);
+        listed.extend(links(text).map(|link| resolve(index, link).0));
+    }
+
     for (page, _) in pages(tree) {
         if page.starts_with("docs/") && page != INDEX && !listed.contains(page) {
-            problems.push(format!("{page} is not in {INDEX}"));
+            problems.push(format!("{page} is not in {INDEX} or {DEVELOPERS_INDEX}"));
         }
     }
 }

@@ -4,7 +4,7 @@ pub mod advisories;
 mod bindings;
 mod cycles;
 mod lint;
-mod manual;
+pub mod manual;
 mod subjects;
 mod tidy;
 

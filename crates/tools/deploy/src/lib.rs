@@ -16,6 +16,7 @@ mod folder;
 pub mod host;
 pub mod initial;
 mod link;
+pub mod manual;
 pub mod operator_user;
 pub mod package;
 pub mod plan_request;

@@ -1,9 +1,9 @@
 //! [`Link`]: one ssh session with a host, with this program at its other end.
 
-use crate::client_lib;
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::report::Report;
 use crate::wire::{self, Reply, Request};
+use crate::{client_lib, manual};
 use data_encoding::HEXLOWER;
 use deploy_core::spec::CLIENT_LIB;
 use deploy_core::{Failure, Target};
@@ -23,6 +23,10 @@ const SEND: &str = "loligo-send";
 const SEND_LIBRARY: &str = "loligo-send-library";
 /// On a host, this variable has the path of the deployer's client library, if the installed one differs.
 pub const SENT_LIBRARY: &str = "LOLIGO_SENT_LIBRARY";
+/// It asks for the manual with this line.
+const SEND_MANUAL: &str = "loligo-send-manual";
+/// On a host, this variable has the path of the deployer's manual, if the installed one differs.
+pub const SENT_MANUAL: &str = "LOLIGO_SENT_MANUAL";
 /// A login may print so many lines of its own.
 const BANNER_LINES_MAX: usize = 1000;
 
@@ -52,20 +56,24 @@ fn fetch(file: &Path, installed: &str, request: &str, fd: u8, variable: &str) ->
     ))
 }
 
-/// The shell command that starts this very program on a host, as root, with its client library at hand.
+/// The shell command that starts this very program on a host, as root, with its library and manual at hand.
 pub fn start_script() -> io::Result<String> {
     let program = fetch(THIS_PROGRAM.as_ref(), INSTALLED, SEND, 3, "program")?;
     let installed = format!("{CLIENT_LIB}/{}", client_lib::FILE);
     let library = own_library().map(|file| fetch(&file, &installed, SEND_LIBRARY, 5, SENT_LIBRARY));
     let library = library.transpose()?.unwrap_or_default();
+    let manual = manual::installed().map(|file| fetch(&file, manual::ARCHIVE, SEND_MANUAL, 6, SENT_MANUAL));
+    let manual = manual.transpose()?.unwrap_or_default();
+
     let arch = std::env::consts::ARCH;
     Ok(format!(
         r#"sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh sh -ec '
         export PATH=/usr/sbin:/usr/bin:/sbin:/bin; cd /
         [ "$(uname -m)" = {arch} ] || {{ echo "Platform is not supported: $(uname -m)" >&2; exit 1; }}
-        program={INSTALLED}; unset {SENT_LIBRARY}; export {SENT_LIBRARY}
+        program={INSTALLED}; unset {SENT_LIBRARY} {SENT_MANUAL}; export {SENT_LIBRARY} {SENT_MANUAL}
         {program}
         {library}
+        {manual}
         exec $program deploy serve'"#
     ))
 }
@@ -142,6 +150,9 @@ impl Link {
             } else if line.trim_end() == SEND_LIBRARY {
                 let library = own_library().ok_or_else(|| io::Error::other("the client library is gone"))?;
                 io::copy(&mut File::open(library)?, &mut self.to)?;
+            } else if line.trim_end() == SEND_MANUAL {
+                let archive = manual::installed().ok_or_else(|| io::Error::other("the manual is gone"))?;
+                io::copy(&mut File::open(archive)?, &mut self.to)?;
             } else if let Ok(Reply::Hello) = serde_json::from_str(&line) {
                 return Ok(());
             }

@@ -1,6 +1,7 @@
-//! The Debian package. It has the running program, the client library, and the files of the folder `debian`.
+//! The Debian package. It has the running program, the client library, the manual, and the files of the
+//! folder `debian`.
 
-use crate::{client_lib, daemons};
+use crate::{client_lib, daemons, manual};
 use anyhow::{Context, ensure};
 use deploy_core::spec::CLIENT_LIB;
 use std::fs::{self, Permissions};
@@ -69,10 +70,11 @@ fn output_of(command: &mut Command) -> anyhow::Result<String> {
 }
 
 /// Builds the package in a folder, and answers its path. `pages` are more files, by their absolute paths.
-/// `library` is a folder with the client library.
+/// `library` is a folder with the client library, and `site` the archive of the manual.
 pub fn build(
     out: &Path,
     library: Option<&Path>,
+    site: Option<&Path>,
     pages: &[(String, Vec<u8>)],
     is_compressed: bool,
 ) -> anyhow::Result<PathBuf> {
@@ -101,6 +103,22 @@ pub fn build(
         for name in client_lib::SONAMES {
             symlink(client_lib::FILE, to.with_file_name(name))?;
         }
+    }
+
+    if let Some(from) = site {
+        let archive = inside(manual::ARCHIVE)?;
+        bytes += fs::copy(from, &archive).with_context(|| format!("cannot read {}", from.display()))?;
+        fs::set_permissions(&archive, Permissions::from_mode(0o644))?;
+
+        let folder = inside(manual::FOLDER)?;
+        fs::create_dir(&folder)?;
+        let mut unpack = Command::new("tar");
+        unpack.args(["--extract", "--no-same-owner", "--file"]).arg(&archive);
+        output_of(unpack.arg("--directory").arg(&folder))?;
+        ensure!(folder.join("index.html").exists(), "{} is not the manual's archive", from.display());
+
+        // The web page runs as a user of its own, whatever the umask of the site's builder was.
+        output_of(Command::new("chmod").args(["--recursive", "u=rwX,go=rX"]).arg(&folder))?;
     }
 
     let version = env!("CARGO_PKG_VERSION");

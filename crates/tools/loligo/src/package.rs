@@ -13,6 +13,9 @@ pub struct PackageArgs {
     /// The folder with loligo's librados and librbd [default: those that are installed with this program]
     #[arg(long, value_name = "FOLDER")]
     client_lib: Option<PathBuf>,
+    /// The archive of the manual's site [default: the one that is installed with this program]
+    #[arg(long, value_name = "FILE")]
+    manual: Option<PathBuf>,
     /// Leave it uncompressed, which is faster
     #[arg(long)]
     uncompressed: bool,
@@ -41,6 +44,8 @@ pub fn run(args: &PackageArgs, all: Command) -> anyhow::Result<()> {
         );
     }
 
-    let deb = deploy::package::build(&args.out, library.as_deref(), &pages, !args.uncompressed)?;
+    let site = args.manual.clone().or_else(deploy::manual::installed);
+    let deb =
+        deploy::package::build(&args.out, library.as_deref(), site.as_deref(), &pages, !args.uncompressed)?;
     Ok(runtime::say::line(&deb.to_string_lossy())?)
 }

@@ -4,6 +4,7 @@ use crate::assets;
 use crate::cell::{Html, Tone};
 use crate::format::escape;
 use crate::live::{Streams, event};
+use crate::manual;
 use crate::view::{Action, Block, Live, Page};
 use crate::visit::{Chrome, LOGIN, ROOT, Visit};
 use askama::Template;
@@ -93,6 +94,8 @@ struct Layout<'a> {
     chrome: &'a Chrome,
     csrf: &'a str,
     assets: &'a str,
+    /// The URL of the manual, if it is installed.
+    manual: Option<&'a str>,
     is_live: bool,
     main: Html,
 }
@@ -128,6 +131,9 @@ impl<S: Site> Frame<S> {
     pub async fn serve(self: Rc<Self>, request: Request, file: Option<Body>) -> Reply {
         if let Some(name) = request.path.strip_prefix("/dashboard/static/") {
             return assets::file(name, &request.query).into();
+        }
+        if let Some(name) = request.path.strip_prefix(manual::URL) {
+            return manual::serve(name).await;
         }
         if !request.path.starts_with(ROOT) {
             return redirect(ROOT).into();
@@ -311,6 +317,7 @@ fn render(status: u16, page: &Page, visit: &Visit) -> Answer {
         chrome: &visit.chrome,
         csrf: &visit.csrf,
         assets: &assets::VERSION,
+        manual: manual::is_installed().then_some(manual::URL),
         is_live: page.live != Live::No && !visit.is_post() && !visit.chrome.user.is_empty(),
         main: Html::of(&Main { page, chrome: &visit.chrome }),
     };

@@ -13,6 +13,7 @@ mod form;
 pub mod format;
 mod frame;
 pub mod live;
+mod manual;
 pub mod plots;
 mod table;
 mod view;

@@ -2,10 +2,10 @@
 
 use super::system::{self, TIMEOUT, entries, exists, put, read_output, read_trimmed, run, say, wait};
 use super::{devices, units};
-use crate::client_lib;
-use crate::link::SENT_LIBRARY;
+use crate::link::{SENT_LIBRARY, SENT_MANUAL};
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::wire::Level;
+use crate::{client_lib, manual};
 use anyhow::{Context, ensure};
 use deploy_core::conf::Conf;
 use deploy_core::facts::Package;
@@ -90,6 +90,15 @@ pub fn install() -> anyhow::Result<()> {
     } else if has_client_lib() {
         say(Level::Info, "the installed client library stays");
         command.extend(["--client-lib", CLIENT_LIB]);
+    }
+
+    let copy = format!("{WORK}/manual.tar.gz");
+    if let Some(sent) = env::var_os(SENT_MANUAL) {
+        fs::create_dir_all(WORK)?;
+        fs::copy(sent, &copy)?;
+        command.extend(["--manual", &copy]);
+    } else if exists(manual::ARCHIVE) {
+        command.extend(["--manual", manual::ARCHIVE]);
     }
 
     let deb = run(&command)?;
