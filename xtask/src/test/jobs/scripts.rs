@@ -264,6 +264,7 @@ pub const SCRIPTS: &[Row] = &[
     ("web/lists", "web cloud host", 80, 0.9),
     ("web/logins", "web cloud host", 150, 0.4),
     ("web/manage", "web ops gateway fs", 30, 0.8),
+    ("web/manual", "web tools cloud", 60, 1.0),
     ("web/member", "web cloud host", 300, 0.8),
     ("web/member_down", "web cloud host", 15, 0.3),
     ("web/operator_tab", "web cloud host ops gateway fs", 130, 0.7),
