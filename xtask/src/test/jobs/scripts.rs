@@ -294,6 +294,7 @@ pub const SCENARIOS: &[(&str, u32)] = &[
     ("guests", 160),
     ("host_failures", 1200),
     ("iscsi", 240),
+    ("iscsi_address", 100),
     ("leader_power", 160),
     ("logrotate", 200),
     ("members", 100),

@@ -50,6 +50,7 @@ pub fn start_iscsi(at: IpAddr, shared: Option<Ipv4Addr>, keyring: &str) -> anyho
     let mut flags = format!("--listen={at}");
     match shared {
         Some(shared) => {
+            shared_address::check_subnet(shared)?;
             shared_address::permit(&Daemon::Iscsi)?;
             flags += &format!(" --shared-address={shared}");
         }

@@ -1,10 +1,22 @@
 //! The capabilities with which a daemon holds a shared address. Its unit has them only while it needs them.
 
-use super::system::{exists, put, read_trimmed, run};
+use super::system::{exists, put, read_output, read_trimmed, run};
 use super::{setup, units};
 use deploy_core::Daemon;
+use std::net::Ipv4Addr;
 
 const CAPABILITIES: &str = "[Service]\nAmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW\n";
+
+/// Refuses an address that this host cannot hold, since a daemon that is given one does not start.
+pub fn check_subnet(ip: Ipv4Addr) -> anyhow::Result<()> {
+    setup::apt_install(&["iproute2"])?;
+
+    let address = ip.to_string();
+    let routes =
+        read_output(&["ip", "-4", "route", "show", "table", "all", "scope", "link", "match", &address])?;
+    anyhow::ensure!(!routes.trim().is_empty(), "the shared address {ip} is in none of its subnets");
+    Ok(())
+}
 
 /// Stops the daemon if it lacks them, so it never runs without what its unit says.
 pub fn permit(daemon: &Daemon) -> anyhow::Result<()> {
