@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The steps by hand of docs/operate/moving-from-ceph.md, from the Ceph in the root DEBIAN_13, whose name is RELEASE.
+# The steps by hand of docs/reference/mixed-clusters.md, from the Ceph in the root DEBIAN_13, whose name is RELEASE.
 # shellcheck source=tests/clients/debian13/lib.sh
 . "$(dirname "$0")/lib.sh"
 

@@ -42,9 +42,9 @@ fn what_would_not_be_obeyed_is_refused_or_named() {
 
 #[test]
 fn every_option_is_documented_and_one_of_stocks_and_takes_its_default() {
-    let page = include_str!("../../../../../docs/storage/cephfs.md");
+    let page = include_str!("../../../../../docs/reference/options.md");
     for name in Options::names() {
-        assert!(page.contains(&format!("`{name}`")), "docs/storage/cephfs.md lacks {name}");
+        assert!(page.contains(&format!("`{name}`")), "docs/reference/options.md lacks {name}");
         let option = stock::find(name).unwrap_or_else(|| panic!("stock has no {name}"));
         assert_eq!(Options::default().set(name, &stock::check(&option, option.default).unwrap()), Ok(()));
     }
