@@ -1,6 +1,7 @@
 //! Load balancers: an address, with its port.
 
 use crate::kind::{ResourceKind, children, invalid, missing, of_path};
+use crate::policy::WRITE;
 use crate::resource::{self, Answer, conclude, ids, set_common, store};
 use crate::status::{Statuses, summary};
 use crate::{about, listeners, policy, pools};
@@ -10,7 +11,8 @@ use cloud_network::balancer_ports;
 use cloud_route::Query;
 use cloud_state::balancer::{Balancer, By, ChosenZone, FilesBy, Listener, Placement, Pool, Resource};
 use cloud_state::network::Port;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::rights::Target;
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -23,7 +25,7 @@ impl ResourceKind for Balancer {
     fn view(ctx: &Ctx<'_>, state: &State, row: &Resource<Self>, standard: api::Standard) -> api::Balancer {
         let all = &state.balancer;
         let Balancer { address, port, network, subnet, provider, .. } = row.settings.clone();
-        let placement = all.placements.get(&row.id).filter(|_| policy::allows(ctx, policy::READ_GLOBAL, ""));
+        let placement = all.placements.get(&row.id).filter(|_| policy::READ_GLOBAL.allows(ctx));
         api::Balancer {
             standard,
             vip_address: address.to_string(),
@@ -66,7 +68,10 @@ fn port(
             Err(invalid("VIP must contain one of: vip_port_id, vip_network_id, vip_subnet_id."))
         }
         None => balancer_ports::find_subnet(ctx, state, network_and_subnet, new.vip_address)
-            .and_then(|subnet| balancer_ports::create(ctx, state, owner, &subnet, new.vip_address)),
+            .map(|subnet| (subnet.network.clone(), subnet.id.clone()))
+            .and_then(|(network, subnet)| {
+                balancer_ports::create(ctx, state, owner, (&network, &subnet), new.vip_address)
+            }),
     };
     port.map_err(|fault| if fault.status == 404 { invalid(fault.message) } else { fault })
 }
@@ -77,7 +82,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateBalancer) -> An
     let id = ctx.new_uuid();
     let project = new.project_id.as_deref().or(new.tenant_id.as_deref()).or(ctx.caller().project());
     let project = resource::required("project_id", project)?;
-    policy::check(ctx, policy::WRITE, project)?;
+    WRITE.check_on(ctx, &Target::project(project))?;
     let provider = about::provider(new.provider.as_deref())?;
     if let Some(zone) = new.availability_zone.clone().flatten().filter(|zone| !zone.is_empty()) {
         state.check_level(CloudLevel::V4, "zones of load balancers")?;
@@ -103,7 +108,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateBalancer) -> An
     };
     let mut row = resource::blank(ctx, id.clone(), project, settings);
     set_common(&mut row, new.settings.common);
-    store(ctx, state, row.clone())?;
+    store(ctx, state, row.duplicate())?;
     let host = String::new();
     let ports = vec![port.id];
     state.balancer.placements.put(Placement {
@@ -123,7 +128,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateBalancer) -> An
 }
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateBalancer) -> Answer<200, Balancer> {
-    let mut row = of_path::<Balancer>(ctx, state)?;
+    let mut row = of_path::<Balancer>(ctx, state)?.to_change(ctx, WRITE)?;
     set_common(&mut row, body.loadbalancer.common);
     let id = store(ctx, state, row)?;
     conclude::<_, Balancer>(ctx, state, &id)
@@ -134,7 +139,7 @@ pub fn delete(
     state: &mut State,
     Query(query): Query<api::Deletion>,
 ) -> Result<NoContent, Halt> {
-    let row = of_path::<Balancer>(ctx, state)?;
+    let row = of_path::<Balancer>(ctx, state)?.to_change(ctx, WRITE)?;
     let all = &mut state.balancer;
     let id = &row.id;
     let parts = By::Balancer(&row.id);
@@ -143,22 +148,22 @@ pub fn delete(
     }
 
     let placement = all.placements.get(id).cloned().ok_or_else(|| missing::<Balancer>(id))?;
-    all.rules.remove_by(parts);
-    all.policies.remove_by(parts);
-    all.monitors.remove_by(parts);
-    all.members.remove_by(parts);
-    all.pools.remove_by(parts);
-    all.listeners.remove_by(parts);
+    all.rules.remove_by_for_cloud(parts);
+    all.policies.remove_by_for_cloud(parts);
+    all.monitors.remove_by_for_cloud(parts);
+    all.members.remove_by_for_cloud(parts);
+    all.pools.remove_by_for_cloud(parts);
+    all.listeners.remove_by_for_cloud(parts);
     all.files.remove_by(FilesBy::Balancer(id));
     all.observed.remove(id);
     all.placements.remove(id);
     all.zones.remove(id);
-    all.balancers.remove(id);
 
     for port in &placement.ports {
         let is_borrowed = row.settings.is_port_borrowed && *port == row.settings.port;
         balancer_ports::release(ctx, state, port, is_borrowed, placement.revision + 1);
     }
+    state.balancer.balancers.delete(row);
     Ok(NoContent::EMPTY)
 }
 

@@ -44,13 +44,13 @@ pub fn missing<T: ResourceKind>(id: &str) -> Fault {
     Fault::not_found(format!("{} {id} not found.", T::TITLE))
 }
 
-/// Whoever calls it has checked the caller's rights.
-pub fn find<T: ResourceKind>(state: &State, id: &str) -> Result<Resource<T>, Fault> {
-    T::table(&state.balancer).get(id).cloned().ok_or_else(|| missing::<T>(id))
+/// The rule of a route decides who sees it.
+pub fn find<'s, T: ResourceKind>(state: &'s State, id: &str) -> Result<&'s Resource<T>, Fault> {
+    T::table(&state.balancer).get(id).ok_or_else(|| missing::<T>(id))
 }
 
 /// The one in the path.
-pub fn of_path<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Result<Resource<T>, Fault> {
+pub fn of_path<'s, T: ResourceKind>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Resource<T>, Fault> {
     let row = find::<T>(state, ctx.param("id"))?;
     let parent = ctx.param("parent");
     if parent.is_empty() || row.parent == parent { Ok(row) } else { Err(missing::<T>(&row.id)) }

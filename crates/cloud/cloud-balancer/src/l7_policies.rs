@@ -1,12 +1,13 @@
 //! L7 policies: what an HTTP listener does with the requests that match some rules.
 
 use crate::kind::{ResourceKind, children, find, invalid, of_path};
+use crate::policy::WRITE;
 use crate::resource::{self, Answer, conclude, ids, narrow, of_body, required, set_common, store};
 use crate::{l7_rules, pools, tree};
 use cloud_api::NoContent;
 use cloud_api::balancer::{self as api, ActionType};
 use cloud_state::balancer::{By, Listener, Policy, Resource, Rule, Tables};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use hostnet_core::balancer::settings::Action;
 use http_core::Fault;
 
@@ -86,7 +87,7 @@ fn arrange(
 ) -> Result<(), Fault> {
     let others =
         children::<Policy>(&state.balancer, listener).filter(|p| moved.as_ref().is_none_or(|m| m.id != p.id));
-    let mut all: Vec<_> = others.cloned().collect();
+    let mut all: Vec<_> = others.map(Owned::for_cloud).collect();
     all.sort_by_key(|policy| policy.settings.position);
     if let Some(moved) = moved {
         all.insert(all.len().min(moved.settings.position as usize - 1), moved);
@@ -126,12 +127,12 @@ pub fn insert(
 
     required("action", new.settings.action)?;
     if let Some(pool) = new.redirect_pool {
-        let balancer = find(state, &listener.balancer)?;
+        let balancer = find(state, &listener.balancer)?.to_change(ctx, WRITE)?;
         new.settings.redirect_pool_id = Some(pools::named_or_new(ctx, state, &balancer, pool)?);
     }
 
-    let row = resource::new(ctx, listener, Policy { position: u32::MAX, action: Action::Reject });
-    put(ctx, state, row.clone(), new.settings)?;
+    let mut row = resource::new(ctx, listener, Policy { position: u32::MAX, action: Action::Reject });
+    put(ctx, state, row.duplicate(), new.settings)?;
     for rule in new.rules {
         l7_rules::insert(ctx, state, &row, rule)?;
     }
@@ -139,9 +140,9 @@ pub fn insert(
     Ok(row.id)
 }
 
-pub fn remove(all: &mut Tables, id: &str) {
-    all.rules.remove_by(By::Parent(id));
-    all.policies.remove(id);
+pub fn remove(all: &mut Tables, policy: Resource<Policy>) {
+    all.rules.remove_by_for_cloud(By::Parent(&policy.id));
+    all.policies.delete(policy);
 }
 
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreatePolicy) -> Answer<201, Policy> {
@@ -151,13 +152,13 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreatePolicy) -> Answ
 }
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdatePolicy) -> Answer<200, Policy> {
-    put(ctx, state, of_path(ctx, state)?, body.l7policy)?;
+    put(ctx, state, of_path(ctx, state)?.to_change(ctx, WRITE)?, body.l7policy)?;
     conclude::<_, Policy>(ctx, state, ctx.param("id"))
 }
 
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let row = of_path::<Policy>(ctx, state)?;
-    remove(&mut state.balancer, &row.id);
+    let mut row = of_path::<Policy>(ctx, state)?.to_change(ctx, WRITE)?;
+    remove(&mut state.balancer, row.duplicate());
     arrange(ctx, state, &row.parent, None)?;
     tree::commit(ctx, state, &row.balancer)?;
     Ok(NoContent::EMPTY)

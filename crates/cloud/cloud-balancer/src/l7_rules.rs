@@ -1,10 +1,11 @@
 //! L7 rules: tests of a request. A policy applies if all its rules match.
 
 use crate::kind::{ResourceKind, find, invalid, of_path};
+use crate::policy::WRITE;
 use crate::resource::{self, Answer, conclude, required, set, set_common, store};
 use cloud_api::balancer as api;
 use cloud_state::balancer::{By, Policy, Resource, Rule};
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, State, ToChange};
 use hostnet_core::balancer::settings::{Comparison, RuleType, is_token};
 use http_core::Fault;
 
@@ -75,11 +76,11 @@ pub fn insert(
 }
 
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateRule) -> Answer<201, Rule> {
-    let id = insert(ctx, state, &find(state, ctx.param("parent"))?, body.rule)?;
+    let id = insert(ctx, state, &find(state, ctx.param("parent"))?.to_change(ctx, WRITE)?, body.rule)?;
     conclude::<_, Rule>(ctx, state, &id)
 }
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateRule) -> Answer<200, Rule> {
-    let id = put(ctx, state, of_path(ctx, state)?, body.rule)?;
+    let id = put(ctx, state, of_path(ctx, state)?.to_change(ctx, WRITE)?, body.rule)?;
     conclude::<_, Rule>(ctx, state, &id)
 }

@@ -1,13 +1,14 @@
 //! Listeners: a port of a balancer's address.
 
 use crate::kind::{ResourceKind, children, find, invalid, of_path, pools_of};
+use crate::policy::WRITE;
 use crate::resource::{self, Answer, conclude, ids, of_body, set, set_common, set_number, store};
 use crate::status::{Statuses, summary};
 use crate::{files, l7_policies, pools, tls, tree};
 use cloud_api::NoContent;
 use cloud_api::balancer::{self as api, IdOnly, Operating};
 use cloud_state::balancer::{Balancer, Listener, Policy, Resource};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use core::net::IpAddr;
 use hostnet_core::balancer::settings::{ForwardedHeader, Protocol, Timeouts};
 use http_core::Fault;
@@ -154,7 +155,7 @@ pub fn insert(
     change(ctx, state, &mut row, new.settings)?;
     row.settings.default_pool = nested.or(row.settings.default_pool);
 
-    let id = store(ctx, state, row.clone())?;
+    let id = store(ctx, state, row.duplicate())?;
     files::check_count(&state.balancer, &balancer.id)?;
     for policy in new.l7policies {
         l7_policies::insert(ctx, state, &row, policy)?;
@@ -170,19 +171,18 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateListener) -> An
 }
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateListener) -> Answer<200, Listener> {
-    let mut row = of_path(ctx, state)?;
+    let mut row = of_path(ctx, state)?.to_change(ctx, WRITE)?;
     change(ctx, state, &mut row, body.listener)?;
     let id = store(ctx, state, row)?;
     conclude::<_, Listener>(ctx, state, &id)
 }
 
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let row = find::<Listener>(state, ctx.param("id"))?;
-    for IdOnly { id } in ids(children::<Policy>(&state.balancer, &row.id)) {
-        l7_policies::remove(&mut state.balancer, &id);
+    let mut row = find::<Listener>(state, ctx.param("id"))?.to_change(ctx, WRITE)?;
+    for policy in children::<Policy>(&state.balancer, &row.id).map(Owned::for_cloud).collect::<Vec<_>>() {
+        l7_policies::remove(&mut state.balancer, policy);
     }
-
-    state.balancer.listeners.remove(&row.id);
+    state.balancer.listeners.delete(row.duplicate());
     tree::commit(ctx, state, &row.balancer)?;
     Ok(NoContent::EMPTY)
 }

@@ -1,11 +1,12 @@
 //! Lists. As in Octavia, each field of a resource is a filter and a sort key, and the oldest comes first.
 
 use crate::kind::{ResourceKind, find, render};
-use crate::policy::{self, READ, READ_GLOBAL};
+use crate::policy::{READ, READ_GLOBAL};
 use cloud_api::network::{Page, Resource as View};
 use cloud_api::{Json, Success, Wire};
 use cloud_state::balancer::{By, Resource};
 use cloud_state::list::{self, Key};
+use cloud_state::rights::Target;
 use cloud_state::{Ctx, Halt, State};
 use http_core::query::{TagFilter, parse_bool};
 use http_core::{Cut, Fault, Paging};
@@ -91,7 +92,7 @@ fn of_rows<T: ResourceKind>(
     let filters = filters(ctx, &known)?;
     let tags = TagFilter::of(ctx.request);
     let paging = Paging::of(ctx.request, PAGE_MAX)?;
-    let is_visible = |row: &&Resource<T>| policy::allows(ctx, READ, &row.project);
+    let is_visible = |row: &&Resource<T>| READ.admits(ctx.caller(), &Target::project(&row.project));
 
     let marker = paging.marker.as_ref().map(|id| {
         table
@@ -135,12 +136,12 @@ fn of_rows<T: ResourceKind>(
 /// Those of the project in the query, else the caller's. An administrator gets those of all projects.
 pub fn list<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<T::View>>, Halt> {
     let named = ctx.request.query("project_id").or_else(|| ctx.request.query("tenant_id"));
-    if named.is_none() && policy::allows(ctx, READ_GLOBAL, "") {
+    if named.is_none() && READ_GLOBAL.allows(ctx) {
         return of_rows::<T>(ctx, state, By::All);
     }
 
     let project = named.as_deref().or(ctx.caller().project()).unwrap_or_default();
-    policy::check(ctx, READ, project)?;
+    READ.check_on(ctx, &Target::project(project))?;
     of_rows::<T>(ctx, state, By::Project(project))
 }
 

@@ -1,6 +1,7 @@
 //! Members: the addresses and ports that a pool's connections go to.
 
 use crate::kind::{ResourceKind, children, find, invalid, monitor_of, of_path};
+use crate::policy::WRITE;
 use crate::resource::{self, Answer, conclude, narrow, set, set_common, set_number, store};
 use crate::status::Statuses;
 use crate::tree;
@@ -8,7 +9,7 @@ use cloud_api::Accepted;
 use cloud_api::balancer::{self as api, Operating};
 use cloud_route::Query;
 use cloud_state::balancer::{Balancer, Member, Pool, Resource};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use core::net::{IpAddr, SocketAddr};
 use hostnet_core::balancer::settings::Protocol;
 use http_core::Fault;
@@ -133,7 +134,8 @@ pub fn insert_all(
     pool: &Resource<Pool>,
     all: Vec<api::NewMember>,
 ) -> Result<(), Fault> {
-    let old = children::<Member>(&state.balancer, &pool.id).map(|row| (row.settings.endpoint(), row.clone()));
+    let old =
+        children::<Member>(&state.balancer, &pool.id).map(|row| (row.settings.endpoint(), row.for_cloud()));
     let mut old: BTreeMap<_, _> = old.collect();
     let mut seen = BTreeSet::new();
     for new in all {
@@ -148,7 +150,7 @@ pub fn insert_all(
 }
 
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateMember) -> Answer<201, Member> {
-    let pool = find::<Pool>(state, ctx.param("parent"))?;
+    let pool = find::<Pool>(state, ctx.param("parent"))?.to_change(ctx, WRITE)?;
     let at = endpoint(&body.member);
     if children::<Member>(&state.balancer, &pool.id).any(|other| other.settings.endpoint() == at) {
         return Err(duplicate(at).into());
@@ -159,7 +161,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateMember) -> Answ
 }
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateMember) -> Answer<200, Member> {
-    let mut row = of_path(ctx, state)?;
+    let mut row = of_path(ctx, state)?.to_change(ctx, WRITE)?;
     change(&mut row, body.member)?;
     let id = store(ctx, state, row)?;
     conclude::<_, Member>(ctx, state, &id)
@@ -172,13 +174,13 @@ pub fn replace(
     Query(query): Query<api::Replacement>,
     body: api::ReplaceMembers,
 ) -> Result<Accepted, Halt> {
-    let pool = find::<Pool>(state, ctx.param("parent"))?;
+    let pool = find::<Pool>(state, ctx.param("parent"))?.to_change(ctx, WRITE)?;
     let desired: BTreeSet<_> = body.members.iter().map(endpoint).collect();
     let old = children::<Member>(&state.balancer, &pool.id);
     for gone in
         resource::ids(old.filter(|m| !query.additive_only && !desired.contains(&m.settings.endpoint())))
     {
-        state.balancer.members.remove(&gone.id);
+        state.balancer.members.remove_for_cloud(&gone.id);
     }
 
     insert_all(ctx, state, &pool, body.members)?;

@@ -1,12 +1,13 @@
 //! Health monitors: how a balancer's host probes the members of a pool.
 
 use crate::kind::{ResourceKind, invalid, monitor_of, of_path};
+use crate::policy::WRITE;
 use crate::resource::{
     self, Answer, conclude, narrow, of_body, required, set, set_common, set_number, store,
 };
 use cloud_api::balancer::{self as api, IdOnly};
 use cloud_state::balancer::{Monitor, Pool, Resource};
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, State, ToChange};
 use hostnet_core::balancer::health::statuses;
 use hostnet_core::balancer::settings::{HttpMethod, HttpProbe, MonitorType, Protocol, is_token};
 use http_core::Fault;
@@ -124,7 +125,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateMonitor) -> Ans
 }
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateMonitor) -> Answer<200, Monitor> {
-    let mut row = of_path(ctx, state)?;
+    let mut row = of_path(ctx, state)?.to_change(ctx, WRITE)?;
     change(state, &mut row, body.healthmonitor)?;
     let id = store(ctx, state, row)?;
     conclude::<_, Monitor>(ctx, state, &id)

@@ -1,46 +1,37 @@
 //! The rules of this service. As in Octavia, another project's resource answers 403.
 
 use crate::kind::ResourceKind;
-use cloud_state::rights::Grant::{Admin, InProject, SystemReader, Token};
+use cloud_state::rights::Grant::{Admin, InProject, SystemReader};
 use cloud_state::rights::{self, Rule, Target};
 use cloud_state::service::May;
 use cloud_state::{Ctx, State};
 use http_core::Fault;
 
-/// A list has only what its caller may [`READ`]. A creation checks [`WRITE`] for the project in its body.
-pub const USE: Rule = ("load-balancer:use", &[Token]);
-pub const READ: Rule = ("load-balancer:read", &[Admin, SystemReader, InProject]);
-pub const READ_GLOBAL: Rule = ("load-balancer:read-global", &[Admin, SystemReader]);
-pub const WRITE: Rule = ("load-balancer:write", &[Admin, InProject]);
-pub const ADMIN: Rule = ("load-balancer:admin", &[Admin]);
-
-pub const RULES: &[Rule] = &[USE, READ, READ_GLOBAL, WRITE, ADMIN];
-
-fn of_project(project: Option<&str>) -> Target {
-    Target { project: project.map(str::to_owned), ..Target::default() }
+fn refusal(_: &str) -> Fault {
+    Fault::forbidden("Policy does not allow this request to be performed.")
 }
 
-pub fn allows(ctx: &Ctx<'_>, rule: Rule, project: &str) -> bool {
-    rights::allows(RULES, rule.0, ctx.caller(), &of_project(Some(project)))
-}
-
-pub fn check(ctx: &Ctx<'_>, rule: Rule, project: &str) -> Result<(), Fault> {
-    match allows(ctx, rule, project) {
-        true => Ok(()),
-        false => Err(Fault::forbidden("Policy does not allow this request to be performed.")),
-    }
+cloud_state::rules! {
+    refusal;
+    /// A list has only what its caller may [`READ`]. A creation checks [`WRITE`] for the project in its body.
+    USE = "load-balancer:use", rights::ANYBODY;
+    READ = "load-balancer:read", &[Admin, SystemReader, InProject];
+    READ_GLOBAL = "load-balancer:read-global", &[Admin, SystemReader];
+    WRITE = "load-balancer:write", rights::OWNER;
+    ADMIN = "load-balancer:admin", rights::ADMIN;
 }
 
 /// The owner of the resource in the path. Without one it is the caller, who then learns that.
 fn owner<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Target {
     let id = Some(ctx.param("parent")).filter(|id| !id.is_empty()).unwrap_or(ctx.param("id"));
-    of_project(T::table(&state.balancer).get(id).map(|row| row.project.as_str()).or(ctx.caller().project()))
+    let project = T::table(&state.balancer).get(id).map(|row| row.project.as_str());
+    project.or(ctx.caller().project()).map(Target::project).unwrap_or_default()
 }
 
 /// For the first resource in the path, which is a `T`.
 pub const fn on<T: ResourceKind>(rule: Rule) -> May {
-    May::Rule(rule.0, owner::<T>)
+    May::Rule(rule, owner::<T>)
 }
 
 /// For the project in the path.
-pub const READ_QUOTA: May = May::Rule(READ.0, |ctx, _| of_project(Some(ctx.param("project_id"))));
+pub const READ_QUOTA: May = May::Rule(READ, |ctx, _| Target::project(ctx.param("project_id")));

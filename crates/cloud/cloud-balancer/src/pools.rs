@@ -1,13 +1,14 @@
 //! Pools: members, and how one of them is chosen.
 
 use crate::kind::{ResourceKind, children, find, invalid, missing, monitor_of, of_path, parts, pools_of};
+use crate::policy::WRITE;
 use crate::resource::{self, Answer, conclude, ids, of_body, required, set_common, store};
 use crate::status::{Statuses, summary};
 use crate::{files, members, monitors, tls, tree};
 use cloud_api::NoContent;
 use cloud_api::balancer::{self as api, IdOnly, Operating};
 use cloud_state::balancer::{Balancer, By, Listener, Member, Policy, Pool, Resource, Tables};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use hostnet_core::balancer::settings::{Action, Algorithm, Persistence, PersistenceType, Protocol, is_token};
 use http_core::Fault;
 
@@ -138,7 +139,7 @@ pub fn insert(
     let mut row = resource::new(ctx, balancer, Pool { protocol, algorithm, persistence: None, tls: None });
     change(ctx, state, &mut row, new.settings)?;
 
-    let id = store(ctx, state, row.clone())?;
+    let id = store(ctx, state, row.duplicate())?;
     files::check_count(&state.balancer, &balancer.id)?;
     members::insert_all(ctx, state, &row, new.members)?;
     new.healthmonitor.map(|monitor| monitors::insert(ctx, state, &row, monitor)).transpose()?;
@@ -184,14 +185,14 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreatePool) -> Answer
 }
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdatePool) -> Answer<200, Pool> {
-    let mut row = of_path(ctx, state)?;
+    let mut row = of_path(ctx, state)?.to_change(ctx, WRITE)?;
     change(ctx, state, &mut row, body.pool)?;
     let id = store(ctx, state, row)?;
     conclude::<_, Pool>(ctx, state, &id)
 }
 
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let row = of_path::<Pool>(ctx, state)?;
+    let mut row = of_path::<Pool>(ctx, state)?.to_change(ctx, WRITE)?;
     let action = Action::Pool(row.id.clone());
     if let Some(policy) =
         parts::<Policy>(&state.balancer, &row.balancer).find(|p| p.settings.action == action)
@@ -199,14 +200,14 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         return Err(Fault::conflict(format!("Pool {} is in use by L7 policy {}", row.id, policy.id)).into());
     }
 
-    for mut listener in users(&state.balancer, &row).cloned().collect::<Vec<_>>() {
+    for mut listener in users(&state.balancer, &row).map(Owned::for_cloud).collect::<Vec<_>>() {
         listener.settings.default_pool = None;
         store(ctx, state, listener)?;
     }
 
-    state.balancer.members.remove_by(By::Parent(&row.id));
-    state.balancer.monitors.remove_by(By::Parent(&row.id));
-    state.balancer.pools.remove(&row.id);
+    state.balancer.members.remove_by_for_cloud(By::Parent(&row.id));
+    state.balancer.monitors.remove_by_for_cloud(By::Parent(&row.id));
+    state.balancer.pools.delete(row.duplicate());
     tree::commit(ctx, state, &row.balancer)?;
     Ok(NoContent::EMPTY)
 }

@@ -6,6 +6,7 @@ use cloud_api::balancer as api;
 use cloud_api::network::{One, Page, Resource as _};
 use cloud_api::{Accepted, Json, Success};
 use cloud_state::balancer::{By, Quota, Tables};
+use cloud_state::rights::Target;
 use cloud_state::{Ctx, Halt, State, list};
 use http_core::{Fault, Paging};
 use levels::CloudLevel;
@@ -56,7 +57,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::Quota>>, H
     let named = ctx.request.query("project_id");
     let rows = state.balancer.quotas.select_all().seek(paging.marker.as_deref().map(|id| (0, id)), true);
     let rows = rows.filter(|quota| named.as_ref().is_none_or(|id| *id == quota.project));
-    let rows = rows.filter(|quota| policy::allows(ctx, policy::READ, &quota.project));
+    let rows = rows.filter(|quota| policy::READ.admits(ctx.caller(), &Target::project(&quota.project)));
     let items = rows.map(|quota| render(Some(quota), Some(quota.project.clone())));
     Ok(lists::page(ctx, list::cut(items, paging.limit), "project_id"))
 }

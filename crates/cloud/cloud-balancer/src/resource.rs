@@ -1,12 +1,13 @@
 //! What balancers and all their parts share: making, changing and storing one.
 
 use crate::kind::{ResourceKind, find, invalid, of_path, render};
-use crate::{lists, policy, quotas, tree};
+use crate::policy::WRITE;
+use crate::{lists, quotas, tree};
 use cloud_api::balancer::{Common, IdOnly};
 use cloud_api::network::One;
 use cloud_api::{NoContent, Response, Success};
 use cloud_state::balancer::{By, Resource};
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::{Ctx, Halt, State, Timestamp, ToChange};
 use http_core::Fault;
 
 pub fn required<T>(name: &str, value: Option<T>) -> Result<T, Fault> {
@@ -41,9 +42,7 @@ pub fn of_body<T: ResourceKind>(
     name: &str,
     id: Option<&str>,
 ) -> Result<Resource<T>, Fault> {
-    let row = find::<T>(state, required(name, id)?)?;
-    policy::check(ctx, policy::WRITE, &row.project)?;
-    Ok(row)
+    find::<T>(state, required(name, id)?)?.to_change(ctx, WRITE)
 }
 
 /// A resource with this id that is not stored yet, as if it were a balancer.
@@ -112,20 +111,21 @@ pub fn conclude<const STATUS: u16, T: ResourceKind>(
     state: &mut State,
     id: &str,
 ) -> Answer<STATUS, T> {
-    let row = find::<T>(state, id)?;
-    tree::commit(ctx, state, &row.balancer)?;
-    Ok(Response::new(render(ctx, state, &row)))
+    let balancer = find::<T>(state, id)?.balancer.clone();
+    tree::commit(ctx, state, &balancer)?;
+    Ok(Response::new(render(ctx, state, find::<T>(state, id)?)))
 }
 
 pub fn show<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Answer<200, T> {
-    let json = render(ctx, state, &of_path::<T>(ctx, state)?);
+    let json = render(ctx, state, of_path::<T>(ctx, state)?);
     Ok(Success::new(lists::selected(&lists::fields(ctx), json)))
 }
 
 /// For a kind that has no parts, and that nothing refers to.
 pub fn delete<T: ResourceKind>(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let row = of_path::<T>(ctx, state)?;
-    T::table_mut(&mut state.balancer).remove(&row.id);
-    tree::commit(ctx, state, &row.balancer)?;
+    let row = of_path::<T>(ctx, state)?.to_change(ctx, WRITE)?;
+    let balancer = row.balancer.clone();
+    T::table_mut(&mut state.balancer).delete(row);
+    tree::commit(ctx, state, &balancer)?;
     Ok(NoContent::EMPTY)
 }

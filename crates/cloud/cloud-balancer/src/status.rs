@@ -113,7 +113,7 @@ pub fn tree(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::StatusResponse>
         pools: pools_of(all, l).map(pool).collect(),
     };
     let listeners = children(all, &balancer.id).map(listener).collect();
-    let loadbalancer = api::BalancerStatus { status: statuses.status(&balancer), listeners };
+    let loadbalancer = api::BalancerStatus { status: statuses.status(balancer), listeners };
     Ok(Success::new(api::StatusResponse { statuses: api::StatusTree { loadbalancer } }))
 }
 

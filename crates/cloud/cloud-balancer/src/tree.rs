@@ -6,7 +6,7 @@ use crate::kind::{children, find, invalid, missing, parts, pools_of};
 use cloud_network::balancer_ports;
 use cloud_state::balancer::{Balancer, Listener, Member, Placement, Resource, Tables};
 use cloud_state::network::Subnet;
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, Owned, State};
 use hostnet_core::balancer::settings::Protocol::{Http, Https, Proxy, ProxyV2, Tcp, TerminatedHttps, Udp};
 use http_core::Fault;
 use std::collections::BTreeSet;
@@ -98,7 +98,8 @@ fn connect(
         if let Some(old) = ports.iter().flat_map(|port| subnets(state, port)).find(overlaps) {
             return Err(invalid(format!("Subnet {id} overlaps the load balancer's subnet {}.", old.id)));
         }
-        ports.push(balancer_ports::create(ctx, state, (&of.project, &of.id), &new, None)?.id);
+        let network = new.network.clone();
+        ports.push(balancer_ports::create(ctx, state, (&of.project, &of.id), (&network, &id), None)?.id);
     }
 
     Ok(())
@@ -106,7 +107,7 @@ fn connect(
 
 /// Checks a balancer that has changed, and hands its next revision to a host.
 pub fn commit(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
-    let balancer = find::<Balancer>(state, id)?;
+    let balancer = find::<Balancer>(state, id)?.for_cloud();
     check(&state.balancer, &balancer)?;
     files::settle(&mut state.balancer, id)?;
 

@@ -22,16 +22,14 @@ pub fn find_if<'s>(
     test: impl Fn(&Server) -> bool,
 ) -> Result<&'s Server, Fault> {
     let id = ctx.param("server_id");
-    let caller = ctx.caller();
-    let is_admin = caller.has("admin");
-    let sees = |s: &&Server| test(s) && (is_admin || caller.project() == Some(&s.project));
+    let sees = |s: &&Server| test(s) && ctx.caller().sees(&s.project);
     let found = state.compute.servers.get(id).filter(sees);
     found.ok_or_else(|| Fault::not_found(format!("Instance {id} could not be found.")))
 }
 
 /// Refuses a change of a locked server. Administrators pass.
 pub fn check_lock(ctx: &Ctx<'_>, s: &Server) -> Result<(), Fault> {
-    if s.locked && !ctx.caller().has("admin") {
+    if s.locked && !ctx.caller().is_admin() {
         return Err(Fault::conflict(format!("Instance {} is locked", s.id)));
     }
     Ok(())

@@ -48,7 +48,7 @@ fn forget(state: &mut State, now: Timestamp) {
     let is_old = |s: &Server| s.ended.is_some_and(|at| now.since(at) >= KEPT);
     let expired = servers.by(ServersBy::Expiry).enumerate().take_while(|(n, s)| *n < too_many || is_old(s));
     for id in expired.map(|(_, s)| s.id.clone()).collect::<Vec<_>>() {
-        state.compute.servers.remove(&id);
+        state.compute.servers.remove_for_cloud(&id);
         state.compute.migrations.remove_by(MigrationsBy::Server(&id));
         let of_it = state.compute.actions.starting(&format!("{id}/"));
         for key in of_it.map(Row::key).collect::<Vec<_>>() {

@@ -81,7 +81,6 @@ pub const SERVICE: Service = Service {
     microversions: Some(versions::VERSIONS),
     routes: routes::ROUTES,
     absent: routes::ABSENT,
-    rules: policy::RULES,
     jobs,
     finished,
 };

@@ -11,7 +11,7 @@ use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, Serve
 use cloud_state::jobs::{Job, JobSpec};
 use cloud_state::storage::Location;
 use cloud_state::volume::{Reimage, Snapshot};
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp};
 use cloud_volume as volume;
 use host_state::source::{Credential, DiskSource};
 use host_state::{Address, HostRoute};
@@ -228,10 +228,11 @@ pub fn grown(state: &mut State, job: &Job) -> Vec<Server> {
         return Vec::new();
     }
 
-    let mut servers: Vec<Server> = state.compute.servers.by(ServersBy::Volume(volume)).cloned().collect();
+    let mut servers: Vec<Server> =
+        state.compute.servers.by(ServersBy::Volume(volume)).map(Owned::for_cloud).collect();
     for s in &mut servers {
         s.disks.iter_mut().filter(|d| d.volume() == Some(volume)).for_each(|d| d.grown = Some(size << 30));
-        state.compute.save(s.clone());
+        state.compute.save(s.duplicate());
     }
 
     servers

@@ -11,8 +11,8 @@ use crate::snapshots::{restores, server_snapshots};
 use crate::{actions, policy as rule, versions};
 use cloud_proxies::{addresses, images, networks, security_groups, volumes};
 use cloud_route::{route, under};
-use cloud_state::rights::Rule;
-use cloud_state::service::May::Everybody;
+use cloud_state::rights::{Rule, Target};
+use cloud_state::service::May::{self, Everybody};
 use cloud_state::service::{Absent, Entry, Run, change, read};
 use cloud_state::{Ctx, Reply, State};
 use http_core::Method::{Delete, Get, Post, Put};
@@ -33,6 +33,11 @@ const fn put(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Re
 
 const fn delete(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
     change(Delete, path, under(rule), run)
+}
+
+/// For the project that the path names.
+const fn of_project(rule: Rule) -> May {
+    May::Rule(rule, |ctx, _| Target::project(ctx.param("project_id")))
 }
 
 /// An agent has no token: the handler checks its secret.
@@ -88,18 +93,18 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, diagnostics::usage),
     // Snapshots of servers.
     route!(Get, "/servers/{server_id}/snapshots", rule::SERVERS, server_snapshots::list),
-    route!(Post, "/servers/{server_id}/snapshots", rule::SNAPSHOTS_CREATE, server_snapshots::create),
+    route!(Post, "/servers/{server_id}/snapshots", rule::SERVERS_ACTION, server_snapshots::create),
     route!(Get, "/servers/{server_id}/snapshots/{snapshot_id}", rule::SERVERS, server_snapshots::show),
     route!(
         Delete,
         "/servers/{server_id}/snapshots/{snapshot_id}",
-        rule::SNAPSHOTS_DELETE,
+        rule::SERVERS_ACTION,
         server_snapshots::delete
     ),
     route!(
         Post,
         "/servers/{server_id}/snapshots/{snapshot_id}/rollback",
-        rule::SNAPSHOTS_ROLLBACK,
+        rule::SERVERS_ACTION,
         server_snapshots::roll_back
     ),
     // TLS.
@@ -159,7 +164,11 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v2.1/servers/{server_id}/os-interface/{port_id}", rule::SERVERS, attach::interface),
     delete("/v2.1/servers/{server_id}/os-interface/{port_id}", rule::SERVERS_ACTION, attach::unplug),
     get("/v2.1/os-simple-tenant-usage", rule::SIMPLE_TENANT_USAGE_LIST, usage::list),
-    get("/v2.1/os-simple-tenant-usage/{project_id}", rule::SIMPLE_TENANT_USAGE_SHOW, usage::show),
+    read(
+        "/v2.1/os-simple-tenant-usage/{project_id}",
+        of_project(rule::SIMPLE_TENANT_USAGE_SHOW),
+        usage::show,
+    ),
     // Migrations.
     route!(Get, "/v2.1/os-migrations", rule::MIGRATIONS_INDEX, migration_api::history),
     route!(Get, "/v2.1/servers/{server_id}/migrations", rule::SERVERS_MIGRATIONS_INDEX, migration_api::list where 23..),
@@ -190,10 +199,10 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::show),
     route!(Delete, "/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::delete),
     route!(Get, "/v2.1/limits", rule::LIMITS, quotas::limits),
-    route!(Get, "/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_SHOW, quotas::show),
+    route!(Get, "/v2.1/os-quota-sets/{project_id}", of_project(rule::QUOTA_SETS_SHOW), quotas::show),
     route!(Put, "/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_UPDATE, quotas::update),
     route!(Delete, "/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_DELETE, quotas::delete),
-    route!(Get, "/v2.1/os-quota-sets/{project_id}/detail", rule::QUOTA_SETS_SHOW, quotas::detail),
+    route!(Get, "/v2.1/os-quota-sets/{project_id}/detail", of_project(rule::QUOTA_SETS_SHOW), quotas::detail),
     route!(Get, "/v2.1/os-quota-sets/{project_id}/defaults", rule::QUOTA_SETS_DEFAULTS, quotas::defaults),
     route!(Get, "/v2.1/os-quota-class-sets/{id}", rule::QUOTA_CLASS_SETS_SHOW, quotas::show_class),
     route!(Put, "/v2.1/os-quota-class-sets/{id}", rule::QUOTA_CLASS_SETS_UPDATE, quotas::update_class),

@@ -136,7 +136,7 @@ pub fn housekeeping(all: &mut Tables, options: &Options, now: Utime, random: [u8
     let is_over = |trust: &&Trust| trust.expires.is_some_and(|end| end.as_micros() + GRACE_US <= now);
     let expired: Vec<_> = all.trusts.by(TrustsBy::Expiry).take_while(is_over).map(|t| t.id.clone()).collect();
     for id in expired {
-        all.trusts.remove(&id);
+        all.trusts.remove_for_cloud(&id);
     }
 
     // (A key must open tokens for as long as they live, after others have taken its place.)

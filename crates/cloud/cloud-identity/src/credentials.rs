@@ -2,7 +2,7 @@
 
 use crate::lists::{link, page};
 use crate::passwords::hashed;
-use crate::{roles, users};
+use crate::{policy as rule, roles, users};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_api::identity::{
@@ -15,7 +15,7 @@ use cloud_state::identity::{
     AccessRule, AccessRulesBy, Caller, Credential, CredentialsBy, RolesBy, Secret, Tables, micros, time,
 };
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::time::parse;
 use http_core::{Fault, Fields};
 use serde_json::Value;
@@ -284,8 +284,8 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<ApplicationCredentia
 /// `DELETE /v3/users/{user_id}/application_credentials/{credential_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     check_unrestricted(&state.identity, ctx.caller())?;
-    let id = find(ctx, &state.identity)?.id.clone();
-    state.identity.credentials.remove(&id);
+    let credential = find(ctx, &state.identity)?.to_change(ctx, rule::DELETE_APPLICATION_CREDENTIAL)?;
+    state.identity.credentials.delete(credential);
     Ok(NoContent::EMPTY)
 }
 
@@ -312,12 +312,12 @@ pub fn rule(ctx: &Ctx<'_>, state: &State) -> Result<Success<AccessRuleResponse>,
 /// `DELETE /v3/users/{user_id}/access_rules/{access_rule_id}`.
 pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     check_unrestricted(&state.identity, ctx.caller())?;
-    let id = find_rule(ctx, &state.identity)?.id.clone();
-    let is_used = |c: &Credential| c.access_rules.as_ref().is_some_and(|r| r.contains(&id));
+    let access_rule = find_rule(ctx, &state.identity)?.to_change(ctx, rule::DELETE_ACCESS_RULE)?;
+    let is_used = |c: &Credential| c.access_rules.as_ref().is_some_and(|r| r.contains(&access_rule.id));
     if state.identity.credentials.iter().any(is_used) {
         return Err(Fault::forbidden("May not delete access rule in use").into());
     }
 
-    state.identity.access_rules.remove(&id);
+    state.identity.access_rules.delete(access_rule);
     Ok(NoContent::EMPTY)
 }

@@ -120,7 +120,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<Ec2KeyResponse>, Hal
 /// `DELETE /v3/users/{user_id}/credentials/OS-EC2/{access}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     find(ctx, state, ctx.param("access"))?;
-    state.identity.user_credentials.remove(&ec2_id(ctx.param("access")));
+    user_credentials::remove(ctx, state, &ec2_id(ctx.param("access")))?;
     Ok(NoContent::EMPTY)
 }
 

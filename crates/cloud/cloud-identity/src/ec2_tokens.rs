@@ -169,10 +169,9 @@ fn is_from_service(ctx: &Ctx<'_>, state: &State) -> Result<bool, Fault> {
     if !caller.may_call(state, crate::SERVICE.kind, Method::Post, "/v3/ec2tokens") {
         return Err(Fault::unauthorized());
     }
-    if !rights::allows(policy::RULES, "ec2tokens_validate", &caller, &Target::default()) {
-        return Err(Fault::forbidden(
-            "You are not authorized to perform the requested action: identity:ec2tokens_validate.",
-        ));
+    let rule = policy::EC2TOKENS_VALIDATE;
+    if !rule.admits(&caller, &Target::default()) {
+        return Err((rule.refusal)(rule.name));
     }
 
     Ok(true)

@@ -31,7 +31,7 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
     }
 
     for id in Vec::from_iter(credentials(state, &user.id).map(|credential| credential.id.clone())) {
-        state.identity.user_credentials.remove(&id);
+        user_credentials::remove(ctx, state, &id)?;
     }
 
     let id = ctx.new_id();

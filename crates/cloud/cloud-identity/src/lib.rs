@@ -63,7 +63,6 @@ pub const SERVICE: Service = Service {
     microversions: None,
     routes: routes::ROUTES,
     absent: routes::ABSENT,
-    rules: policy::RULES,
     jobs: no_jobs,
     finished: none_finished,
 };

@@ -2,6 +2,7 @@
 //! ([`Tables::limit`]); those of other services in the catalog are kept for these to read.
 
 use crate::lists::{link, page};
+use crate::policy as rule;
 use cloud_api::identity::limits::{
     CreateLimits, CreateRegisteredLimits, CreatedLimits, CreatedRegisteredLimits, LimitResponse, LimitView,
     Limits, Model, ModelResponse, NewLimit, RegisteredLimitResponse, RegisteredLimitView, RegisteredLimits,
@@ -11,7 +12,7 @@ use cloud_api::{Created, NoContent, Success};
 use cloud_state::identity::{
     LIMITED_RESOURCES, Limit, LimitsBy, RegisteredLimit, RegisteredLimitsBy, Tables,
 };
-use cloud_state::rights::{Grant, Target};
+use cloud_state::rights::Target;
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -178,7 +179,7 @@ pub fn holder(ctx: &Ctx<'_>, state: &State) -> Target {
     let all = &state.identity;
     let holder = find(ctx, all).ok().and_then(|limit| all.projects.get(&limit.holder));
     let domains = holder.map(|holder| holder.domain_id().to_owned()).into_iter().collect();
-    Target { user: None, project: holder.map(|holder| holder.id.clone()), domains }
+    Target { project: holder.map(|holder| holder.id.clone()), domains, ..Target::default() }
 }
 
 fn view(ctx: &Ctx<'_>, all: &Tables, limit: &Limit) -> Result<LimitView, Fault> {
@@ -243,9 +244,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateLimits) -> Result<Cr
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Limits>, Halt> {
     let all = &state.identity;
     let caller = ctx.caller();
-    let sees_all = [Grant::Admin, Grant::SystemReader, Grant::Service]
-        .iter()
-        .any(|g| g.allows(caller, &Target::default()));
+    let sees_all = rule::LIST_ALL_LIMITS.allows(ctx);
     let candidates = match ctx.request.query("project_id") {
         _ if !sees_all => all.limits.select(caller.project().or(ctx.only_domain()).map(LimitsBy::Holder)),
         Some(project) => all.limits.select([LimitsBy::Holder(&project)]),

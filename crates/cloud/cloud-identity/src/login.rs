@@ -17,7 +17,7 @@ use cloud_state::identity::{
     AssignmentTarget, CredentialsBy, ProjectsBy, Scope, Secret, Token, Trust, User, UsersBy, micros,
 };
 use cloud_state::service::Run;
-use cloud_state::{Ctx, Halt, Password, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Owned, Password, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 use serde_json::{Map, Value};
@@ -314,7 +314,7 @@ pub fn counting(ctx: &Ctx<'_>, state: &State) -> Option<Run> {
             return Ok(answer);
         }
 
-        if let Some(trust) = counted_trust(ctx, state).cloned() {
+        if let Some(trust) = counted_trust(ctx, state).map(Owned::for_cloud) {
             let remaining_uses = trust.remaining_uses.map(|uses| uses - 1);
             state.identity.trusts.put(Trust { remaining_uses, ..trust });
         }

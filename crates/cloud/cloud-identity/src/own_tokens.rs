@@ -26,5 +26,5 @@ pub fn admin_token(all: &Tables, user: &str, project: &str, now: Utime, random: 
         credential: None,
         trust: None,
     };
-    all.caller(&token, now)?.has("admin").then(|| token.seal(&all.keys, *iv))
+    all.caller(&token, now)?.is_admin().then(|| token.seal(&all.keys, *iv))
 }

@@ -1,22 +1,18 @@
 //! The paths of identity, each with its rule, what the rule looks at, and its handler.
 
 use crate::{
-    catalog, credentials, ec2, enroll, grants, groups, limits, login, openid, projects, roles, tokens,
-    trusts, user_credentials, users,
+    catalog, credentials, ec2, enroll, grants, groups, limits, login, openid, policy as rule, projects,
+    roles, tokens, trusts, user_credentials, users,
 };
 use cloud_api::object::Object;
 use cloud_api::{Invalid, Minor, Wire};
-use cloud_route::{Handler, route};
+use cloud_route::{Handler, route, under};
 use cloud_state::rights::Target;
 use cloud_state::service::May::{Everybody, Rule};
 use cloud_state::service::{Absent, Content, Entry, Run, Signature, change, read};
 use cloud_state::{Ctx, State};
 use http_core::Method::{Delete, Patch, Post, Put};
 use http_core::{Fault, Route};
-
-fn none(_: &Ctx<'_>, _: &State) -> Target {
-    Target::default()
-}
 
 /// A list: whoever has a token for a domain sees what is in that domain.
 fn own_domain(ctx: &Ctx<'_>, _: &State) -> Target {
@@ -43,6 +39,7 @@ fn named(ctx: &Ctx<'_>, state: &State) -> Target {
         user: (!user.is_empty()).then(|| user.to_owned()),
         project: project.map(|p| p.id.clone()),
         domains: domains.into_iter().flatten().collect(),
+        ..Target::default()
     }
 }
 
@@ -101,12 +98,12 @@ pub const ROUTES: &[Route<Entry>] = &[
             signatures: login_signatures,
         },
     },
-    route!(Get, "/v3/auth/tokens", Rule("validate_token", subject), tokens::validate),
-    route!(Delete, "/v3/auth/tokens", Rule("revoke_token", subject), tokens::revoke),
-    route!(Get, "/v3/auth/catalog", Rule("get_auth_catalog", none), tokens::catalog),
-    route!(Get, "/v3/auth/projects", Rule("get_auth_projects", none), tokens::projects),
-    route!(Get, "/v3/auth/domains", Rule("get_auth_domains", none), tokens::domains),
-    read("/v3/auth/system", Rule("get_auth_system", none), tokens::system),
+    route!(Get, "/v3/auth/tokens", Rule(rule::VALIDATE_TOKEN, subject), tokens::validate),
+    route!(Delete, "/v3/auth/tokens", Rule(rule::REVOKE_TOKEN, subject), tokens::revoke),
+    route!(Get, "/v3/auth/catalog", rule::GET_AUTH_CATALOG, tokens::catalog),
+    route!(Get, "/v3/auth/projects", rule::GET_AUTH_PROJECTS, tokens::projects),
+    route!(Get, "/v3/auth/domains", rule::GET_AUTH_DOMAINS, tokens::domains),
+    read("/v3/auth/system", under(rule::GET_AUTH_SYSTEM), tokens::system),
     route!(Get, "/v3/auth/OS-FEDERATION/openid", Everybody, openid::show),
     route!(Post as Read, "/v3/auth/OS-FEDERATION/openid/requests", Everybody, openid::begin),
     route!(Post, "/v3/auth/OS-FEDERATION/openid/tokens", Everybody, openid::finish),
@@ -117,378 +114,373 @@ pub const ROUTES: &[Route<Entry>] = &[
         openid::by_access_token
     ),
     // Domains and projects.
-    route!(Get, "/v3/domains", Rule("list_domains", none), projects::list_domains),
-    route!(Post, "/v3/domains", Rule("create_domain", none), projects::create_domain),
-    route!(Get, "/v3/domains/{domain_id}", Rule("get_domain", named), projects::show_domain),
-    route!(Patch, "/v3/domains/{domain_id}", Rule("update_domain", named), projects::update_domain),
-    route!(Delete, "/v3/domains/{domain_id}", Rule("delete_domain", named), projects::delete_domain),
-    route!(Get, "/v3/projects", Rule("list_projects", own_domain), projects::list),
-    route!(Post, "/v3/projects", Rule("create_project", none), projects::create),
-    route!(Get, "/v3/projects/{project_id}", Rule("get_project", named), projects::show),
-    route!(Patch, "/v3/projects/{project_id}", Rule("update_project", named), projects::update),
-    route!(Delete, "/v3/projects/{project_id}", Rule("delete_project", named), projects::delete),
-    read("/v3/projects/{project_id}/tags", Rule("list_project_tags", named), projects::tags),
-    change(Put, "/v3/projects/{project_id}/tags", Rule("update_project_tags", named), projects::set_tags),
-    change(Delete, "/v3/projects/{project_id}/tags", Rule("delete_project_tags", named), projects::drop_tags),
-    read("/v3/projects/{project_id}/tags/{tag}", Rule("get_project_tag", named), projects::tag),
-    change(Put, "/v3/projects/{project_id}/tags/{tag}", Rule("create_project_tag", named), projects::add_tag),
+    route!(Get, "/v3/domains", rule::LIST_DOMAINS, projects::list_domains),
+    route!(Post, "/v3/domains", rule::CREATE_DOMAIN, projects::create_domain),
+    route!(Get, "/v3/domains/{domain_id}", Rule(rule::GET_DOMAIN, named), projects::show_domain),
+    route!(Patch, "/v3/domains/{domain_id}", Rule(rule::UPDATE_DOMAIN, named), projects::update_domain),
+    route!(Delete, "/v3/domains/{domain_id}", Rule(rule::DELETE_DOMAIN, named), projects::delete_domain),
+    route!(Get, "/v3/projects", Rule(rule::LIST_PROJECTS, own_domain), projects::list),
+    route!(Post, "/v3/projects", rule::CREATE_PROJECT, projects::create),
+    route!(Get, "/v3/projects/{project_id}", Rule(rule::GET_PROJECT, named), projects::show),
+    route!(Patch, "/v3/projects/{project_id}", Rule(rule::UPDATE_PROJECT, named), projects::update),
+    route!(Delete, "/v3/projects/{project_id}", Rule(rule::DELETE_PROJECT, named), projects::delete),
+    read("/v3/projects/{project_id}/tags", Rule(rule::LIST_PROJECT_TAGS, named), projects::tags),
+    change(Put, "/v3/projects/{project_id}/tags", Rule(rule::UPDATE_PROJECT_TAGS, named), projects::set_tags),
+    change(
+        Delete,
+        "/v3/projects/{project_id}/tags",
+        Rule(rule::DELETE_PROJECT_TAGS, named),
+        projects::drop_tags,
+    ),
+    read("/v3/projects/{project_id}/tags/{tag}", Rule(rule::GET_PROJECT_TAG, named), projects::tag),
+    change(
+        Put,
+        "/v3/projects/{project_id}/tags/{tag}",
+        Rule(rule::CREATE_PROJECT_TAG, named),
+        projects::add_tag,
+    ),
     change(
         Delete,
         "/v3/projects/{project_id}/tags/{tag}",
-        Rule("delete_project_tag", named),
+        Rule(rule::DELETE_PROJECT_TAG, named),
         projects::drop_tag,
     ),
     // Users and groups.
-    route!(Get, "/v3/users", Rule("list_users", own_domain), users::list),
-    route!(Post, "/v3/users", Rule("create_user", none), users::create),
-    route!(Get, "/v3/users/{user_id}", Rule("get_user", named), users::show),
-    route!(Patch, "/v3/users/{user_id}", Rule("update_user", named), users::update),
-    route!(Delete, "/v3/users/{user_id}", Rule("delete_user", named), users::delete),
+    route!(Get, "/v3/users", Rule(rule::LIST_USERS, own_domain), users::list),
+    route!(Post, "/v3/users", rule::CREATE_USER, users::create),
+    route!(Get, "/v3/users/{user_id}", Rule(rule::GET_USER, named), users::show),
+    route!(Patch, "/v3/users/{user_id}", Rule(rule::UPDATE_USER, named), users::update),
+    route!(Delete, "/v3/users/{user_id}", Rule(rule::DELETE_USER, named), users::delete),
     route!(Post, "/v3/users/{user_id}/password", Everybody, users::change_password),
-    read("/v3/users/{user_id}/groups", Rule("list_groups_for_user", named), groups::of_user),
-    route!(Get, "/v3/users/{user_id}/projects", Rule("list_user_projects", named), users::projects),
-    read("/v3/groups", Rule("list_groups", own_domain), groups::list),
-    change(Post, "/v3/groups", Rule("create_group", none), groups::create),
-    read("/v3/groups/{group_id}", Rule("get_group", named), groups::show),
-    change(Patch, "/v3/groups/{group_id}", Rule("update_group", named), groups::update),
-    change(Delete, "/v3/groups/{group_id}", Rule("delete_group", named), groups::delete),
-    route!(Get, "/v3/groups/{group_id}/users", Rule("list_users_in_group", named), groups::users),
-    read("/v3/groups/{group_id}/users/{user_id}", Rule("check_user_in_group", named), groups::has),
-    change(Put, "/v3/groups/{group_id}/users/{user_id}", Rule("add_user_to_group", named), groups::add),
+    read("/v3/users/{user_id}/groups", Rule(rule::LIST_GROUPS_FOR_USER, named), groups::of_user),
+    route!(Get, "/v3/users/{user_id}/projects", Rule(rule::LIST_USER_PROJECTS, named), users::projects),
+    read("/v3/groups", Rule(rule::LIST_GROUPS, own_domain), groups::list),
+    change(Post, "/v3/groups", under(rule::CREATE_GROUP), groups::create),
+    read("/v3/groups/{group_id}", Rule(rule::GET_GROUP, named), groups::show),
+    change(Patch, "/v3/groups/{group_id}", Rule(rule::UPDATE_GROUP, named), groups::update),
+    change(Delete, "/v3/groups/{group_id}", Rule(rule::DELETE_GROUP, named), groups::delete),
+    route!(Get, "/v3/groups/{group_id}/users", Rule(rule::LIST_USERS_IN_GROUP, named), groups::users),
+    read("/v3/groups/{group_id}/users/{user_id}", Rule(rule::CHECK_USER_IN_GROUP, named), groups::has),
+    change(Put, "/v3/groups/{group_id}/users/{user_id}", Rule(rule::ADD_USER_TO_GROUP, named), groups::add),
     change(
         Delete,
         "/v3/groups/{group_id}/users/{user_id}",
-        Rule("remove_user_from_group", named),
+        Rule(rule::REMOVE_USER_FROM_GROUP, named),
         groups::remove,
     ),
     // Roles.
-    route!(Get, "/v3/roles", Rule("list_roles", none), roles::list),
-    route!(Post, "/v3/roles", Rule("create_role", none), roles::create),
-    route!(Get, "/v3/roles/{role_id}", Rule("get_role", none), roles::show),
-    route!(Patch, "/v3/roles/{role_id}", Rule("update_role", none), roles::update),
-    route!(Delete, "/v3/roles/{role_id}", Rule("delete_role", none), roles::delete),
-    read("/v3/role_inferences", Rule("list_role_inference_rules", none), roles::inferences),
-    read("/v3/roles/{role_id}/implies", Rule("list_implied_roles", none), roles::implies),
-    read("/v3/roles/{role_id}/implies/{implied_id}", Rule("get_implied_role", none), roles::implied),
-    change(Put, "/v3/roles/{role_id}/implies/{implied_id}", Rule("create_implied_role", none), roles::imply),
+    route!(Get, "/v3/roles", rule::LIST_ROLES, roles::list),
+    route!(Post, "/v3/roles", rule::CREATE_ROLE, roles::create),
+    route!(Get, "/v3/roles/{role_id}", rule::GET_ROLE, roles::show),
+    route!(Patch, "/v3/roles/{role_id}", rule::UPDATE_ROLE, roles::update),
+    route!(Delete, "/v3/roles/{role_id}", rule::DELETE_ROLE, roles::delete),
+    read("/v3/role_inferences", under(rule::LIST_ROLE_INFERENCE_RULES), roles::inferences),
+    read("/v3/roles/{role_id}/implies", under(rule::LIST_IMPLIED_ROLES), roles::implies),
+    read("/v3/roles/{role_id}/implies/{implied_id}", under(rule::GET_IMPLIED_ROLE), roles::implied),
+    change(Put, "/v3/roles/{role_id}/implies/{implied_id}", under(rule::CREATE_IMPLIED_ROLE), roles::imply),
     change(
         Delete,
         "/v3/roles/{role_id}/implies/{implied_id}",
-        Rule("delete_implied_role", none),
+        under(rule::DELETE_IMPLIED_ROLE),
         roles::imply_no_more,
     ),
     // Grants.
-    route!(Get, "/v3/role_assignments", Rule("list_role_assignments", own_domain), grants::assignments),
-    route!(Get, "/v3/system/users/{user_id}/roles", Rule("list_system_grants", none), grants::list),
+    route!(Get, "/v3/role_assignments", Rule(rule::LIST_ROLE_ASSIGNMENTS, own_domain), grants::assignments),
+    route!(Get, "/v3/system/users/{user_id}/roles", rule::LIST_SYSTEM_GRANTS, grants::list),
+    route!(Get, "/v3/system/users/{user_id}/roles/{role_id}", rule::CHECK_SYSTEM_GRANT, grants::check),
+    route!(Put, "/v3/system/users/{user_id}/roles/{role_id}", rule::CREATE_SYSTEM_GRANT, grants::add),
+    route!(Delete, "/v3/system/users/{user_id}/roles/{role_id}", rule::REVOKE_SYSTEM_GRANT, grants::remove),
+    route!(Get, "/v3/system/groups/{group_id}/roles", rule::LIST_SYSTEM_GRANTS, grants::list),
+    route!(Get, "/v3/system/groups/{group_id}/roles/{role_id}", rule::CHECK_SYSTEM_GRANT, grants::check),
+    route!(Put, "/v3/system/groups/{group_id}/roles/{role_id}", rule::CREATE_SYSTEM_GRANT, grants::add),
+    route!(Delete, "/v3/system/groups/{group_id}/roles/{role_id}", rule::REVOKE_SYSTEM_GRANT, grants::remove),
     route!(
         Get,
-        "/v3/system/users/{user_id}/roles/{role_id}",
-        Rule("check_system_grant", none),
-        grants::check
+        "/v3/domains/{domain_id}/users/{user_id}/roles",
+        Rule(rule::LIST_GRANTS, named),
+        grants::list
     ),
-    route!(Put, "/v3/system/users/{user_id}/roles/{role_id}", Rule("create_system_grant", none), grants::add),
-    route!(
-        Delete,
-        "/v3/system/users/{user_id}/roles/{role_id}",
-        Rule("revoke_system_grant", none),
-        grants::remove
-    ),
-    route!(Get, "/v3/system/groups/{group_id}/roles", Rule("list_system_grants", none), grants::list),
-    route!(
-        Get,
-        "/v3/system/groups/{group_id}/roles/{role_id}",
-        Rule("check_system_grant", none),
-        grants::check
-    ),
-    route!(
-        Put,
-        "/v3/system/groups/{group_id}/roles/{role_id}",
-        Rule("create_system_grant", none),
-        grants::add
-    ),
-    route!(
-        Delete,
-        "/v3/system/groups/{group_id}/roles/{role_id}",
-        Rule("revoke_system_grant", none),
-        grants::remove
-    ),
-    route!(Get, "/v3/domains/{domain_id}/users/{user_id}/roles", Rule("list_grants", named), grants::list),
     route!(
         Get,
         "/v3/domains/{domain_id}/users/{user_id}/roles/{role_id}",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/domains/{domain_id}/users/{user_id}/roles/{role_id}",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/domains/{domain_id}/users/{user_id}/roles/{role_id}",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/inherited_to_projects",
-        Rule("list_grants", named),
+        Rule(rule::LIST_GRANTS, named),
         grants::list
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
-    route!(Get, "/v3/domains/{domain_id}/groups/{group_id}/roles", Rule("list_grants", named), grants::list),
+    route!(
+        Get,
+        "/v3/domains/{domain_id}/groups/{group_id}/roles",
+        Rule(rule::LIST_GRANTS, named),
+        grants::list
+    ),
     route!(
         Get,
         "/v3/domains/{domain_id}/groups/{group_id}/roles/{role_id}",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/domains/{domain_id}/groups/{group_id}/roles/{role_id}",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/domains/{domain_id}/groups/{group_id}/roles/{role_id}",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/inherited_to_projects",
-        Rule("list_grants", named),
+        Rule(rule::LIST_GRANTS, named),
         grants::list
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
-    route!(Get, "/v3/projects/{project_id}/users/{user_id}/roles", Rule("list_grants", named), grants::list),
+    route!(
+        Get,
+        "/v3/projects/{project_id}/users/{user_id}/roles",
+        Rule(rule::LIST_GRANTS, named),
+        grants::list
+    ),
     route!(
         Get,
         "/v3/projects/{project_id}/users/{user_id}/roles/{role_id}",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/projects/{project_id}/users/{user_id}/roles/{role_id}",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/projects/{project_id}/users/{user_id}/roles/{role_id}",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/inherited_to_projects",
-        Rule("list_grants", named),
+        Rule(rule::LIST_GRANTS, named),
         grants::list
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
     route!(
         Get,
         "/v3/projects/{project_id}/groups/{group_id}/roles",
-        Rule("list_grants", named),
+        Rule(rule::LIST_GRANTS, named),
         grants::list
     ),
     route!(
         Get,
         "/v3/projects/{project_id}/groups/{group_id}/roles/{role_id}",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/projects/{project_id}/groups/{group_id}/roles/{role_id}",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/projects/{project_id}/groups/{group_id}/roles/{role_id}",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/inherited_to_projects",
-        Rule("list_grants", named),
+        Rule(rule::LIST_GRANTS, named),
         grants::list
     ),
     route!(
         Get,
         "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
-        Rule("check_grant", named),
+        Rule(rule::CHECK_GRANT, named),
         grants::check
     ),
     route!(
         Put,
         "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
-        Rule("create_grant", named),
+        Rule(rule::CREATE_GRANT, named),
         grants::add
     ),
     route!(
         Delete,
         "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
-        Rule("revoke_grant", named),
+        Rule(rule::REVOKE_GRANT, named),
         grants::remove
     ),
     // The catalogue.
-    read("/v3/regions", Rule("list_regions", none), catalog::regions),
-    change(Post, "/v3/regions", Rule("create_region", none), catalog::create_region),
-    read("/v3/regions/{region_id}", Rule("get_region", none), catalog::region),
-    change(Put, "/v3/regions/{region_id}", Rule("create_region", none), catalog::create_region),
-    change(Patch, "/v3/regions/{region_id}", Rule("update_region", none), catalog::update_region),
-    change(Delete, "/v3/regions/{region_id}", Rule("delete_region", none), catalog::delete_region),
-    route!(Get, "/v3/services", Rule("list_services", none), catalog::services),
-    route!(Post, "/v3/services", Rule("create_service", none), catalog::create_service),
-    route!(Get, "/v3/services/{service_id}", Rule("get_service", none), catalog::service),
-    route!(Patch, "/v3/services/{service_id}", Rule("update_service", none), catalog::update_service),
-    route!(Delete, "/v3/services/{service_id}", Rule("delete_service", none), catalog::delete_service),
-    route!(Get, "/v3/endpoints", Rule("list_endpoints", none), catalog::endpoints),
-    route!(Post, "/v3/endpoints", Rule("create_endpoint", none), catalog::create_endpoint),
-    route!(Get, "/v3/endpoints/{endpoint_id}", Rule("get_endpoint", none), catalog::endpoint),
-    route!(Patch, "/v3/endpoints/{endpoint_id}", Rule("update_endpoint", none), catalog::update_endpoint),
-    route!(Delete, "/v3/endpoints/{endpoint_id}", Rule("delete_endpoint", none), catalog::delete_endpoint),
+    read("/v3/regions", under(rule::LIST_REGIONS), catalog::regions),
+    change(Post, "/v3/regions", under(rule::CREATE_REGION), catalog::create_region),
+    read("/v3/regions/{region_id}", under(rule::GET_REGION), catalog::region),
+    change(Put, "/v3/regions/{region_id}", under(rule::CREATE_REGION), catalog::create_region),
+    change(Patch, "/v3/regions/{region_id}", under(rule::UPDATE_REGION), catalog::update_region),
+    change(Delete, "/v3/regions/{region_id}", under(rule::DELETE_REGION), catalog::delete_region),
+    route!(Get, "/v3/services", rule::LIST_SERVICES, catalog::services),
+    route!(Post, "/v3/services", rule::CREATE_SERVICE, catalog::create_service),
+    route!(Get, "/v3/services/{service_id}", rule::GET_SERVICE, catalog::service),
+    route!(Patch, "/v3/services/{service_id}", rule::UPDATE_SERVICE, catalog::update_service),
+    route!(Delete, "/v3/services/{service_id}", rule::DELETE_SERVICE, catalog::delete_service),
+    route!(Get, "/v3/endpoints", rule::LIST_ENDPOINTS, catalog::endpoints),
+    route!(Post, "/v3/endpoints", rule::CREATE_ENDPOINT, catalog::create_endpoint),
+    route!(Get, "/v3/endpoints/{endpoint_id}", rule::GET_ENDPOINT, catalog::endpoint),
+    route!(Patch, "/v3/endpoints/{endpoint_id}", rule::UPDATE_ENDPOINT, catalog::update_endpoint),
+    route!(Delete, "/v3/endpoints/{endpoint_id}", rule::DELETE_ENDPOINT, catalog::delete_endpoint),
     // Application credentials.
     route!(
         Get,
         "/v3/users/{user_id}/application_credentials",
-        Rule("list_application_credentials", named),
+        Rule(rule::LIST_APPLICATION_CREDENTIALS, named),
         credentials::list
     ),
     route!(
         Post,
         "/v3/users/{user_id}/application_credentials",
-        Rule("create_application_credential", named),
+        Rule(rule::CREATE_APPLICATION_CREDENTIAL, named),
         credentials::create
     ),
     route!(
         Get,
         "/v3/users/{user_id}/application_credentials/{credential_id}",
-        Rule("get_application_credential", credential),
+        Rule(rule::GET_APPLICATION_CREDENTIAL, credential),
         credentials::show
     ),
     route!(
         Delete,
         "/v3/users/{user_id}/application_credentials/{credential_id}",
-        Rule("delete_application_credential", credential),
+        Rule(rule::DELETE_APPLICATION_CREDENTIAL, credential),
         credentials::delete
     ),
-    route!(Get, "/v3/users/{user_id}/access_rules", Rule("list_access_rules", named), credentials::rules),
+    route!(Get, "/v3/users/{user_id}/access_rules", Rule(rule::LIST_ACCESS_RULES, named), credentials::rules),
     route!(
         Get,
         "/v3/users/{user_id}/access_rules/{access_rule_id}",
-        Rule("get_access_rule", access_rule),
+        Rule(rule::GET_ACCESS_RULE, access_rule),
         credentials::rule
     ),
     route!(
         Delete,
         "/v3/users/{user_id}/access_rules/{access_rule_id}",
-        Rule("delete_access_rule", access_rule),
+        Rule(rule::DELETE_ACCESS_RULE, access_rule),
         credentials::delete_rule
     ),
     // Trusts and credentials. Their handlers check who takes part in one.
-    route!(Get, "/v3/OS-TRUST/trusts", Rule("use_trusts", none), trusts::list),
-    route!(Post, "/v3/OS-TRUST/trusts", Rule("use_trusts", none), trusts::create),
-    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}", Rule("use_trusts", none), trusts::show),
-    route!(Delete, "/v3/OS-TRUST/trusts/{trust_id}", Rule("use_trusts", none), trusts::delete),
-    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles", Rule("use_trusts", none), trusts::roles),
-    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles/{role_id}", Rule("use_trusts", none), trusts::role),
-    route!(Put, "/v3/users/{user_id}/totp", Rule("use_credentials", none), enroll::totp),
-    route!(Get, "/v3/credentials", Rule("use_credentials", none), user_credentials::list),
-    route!(Post, "/v3/credentials", Rule("use_credentials", none), user_credentials::create),
-    route!(Get, "/v3/credentials/{credential_id}", Rule("use_credentials", none), user_credentials::show),
-    route!(Patch, "/v3/credentials/{credential_id}", Rule("use_credentials", none), user_credentials::update),
+    route!(Get, "/v3/OS-TRUST/trusts", rule::USE_TRUSTS, trusts::list),
+    route!(Post, "/v3/OS-TRUST/trusts", rule::USE_TRUSTS, trusts::create),
+    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}", rule::USE_TRUSTS, trusts::show),
+    route!(Delete, "/v3/OS-TRUST/trusts/{trust_id}", rule::USE_TRUSTS, trusts::delete),
+    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles", rule::USE_TRUSTS, trusts::roles),
+    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles/{role_id}", rule::USE_TRUSTS, trusts::role),
+    route!(Put, "/v3/users/{user_id}/totp", rule::USE_CREDENTIALS, enroll::totp),
+    route!(Get, "/v3/credentials", rule::USE_CREDENTIALS, user_credentials::list),
+    route!(Post, "/v3/credentials", rule::USE_CREDENTIALS, user_credentials::create),
+    route!(Get, "/v3/credentials/{credential_id}", rule::USE_CREDENTIALS, user_credentials::show),
+    route!(Patch, "/v3/credentials/{credential_id}", rule::USE_CREDENTIALS, user_credentials::update),
+    route!(Delete, "/v3/credentials/{credential_id}", rule::USE_CREDENTIALS, user_credentials::delete),
+    route!(Get, "/v3/users/{user_id}/credentials/OS-EC2", Rule(rule::USE_EC2_KEYS, named), ec2::list),
+    route!(Post, "/v3/users/{user_id}/credentials/OS-EC2", Rule(rule::USE_EC2_KEYS, named), ec2::create),
     route!(
-        Delete,
-        "/v3/credentials/{credential_id}",
-        Rule("use_credentials", none),
-        user_credentials::delete
+        Get,
+        "/v3/users/{user_id}/credentials/OS-EC2/{access}",
+        Rule(rule::USE_EC2_KEYS, named),
+        ec2::show
     ),
-    route!(Get, "/v3/users/{user_id}/credentials/OS-EC2", Rule("use_ec2_keys", named), ec2::list),
-    route!(Post, "/v3/users/{user_id}/credentials/OS-EC2", Rule("use_ec2_keys", named), ec2::create),
-    route!(Get, "/v3/users/{user_id}/credentials/OS-EC2/{access}", Rule("use_ec2_keys", named), ec2::show),
     route!(
         Delete,
         "/v3/users/{user_id}/credentials/OS-EC2/{access}",
-        Rule("use_ec2_keys", named),
+        Rule(rule::USE_EC2_KEYS, named),
         ec2::delete
     ),
-    route!(Post as Read, "/v3/s3tokens", Rule("s3tokens_validate", none), ec2::check_signature),
+    route!(Post as Read, "/v3/s3tokens", rule::S3TOKENS_VALIDATE, ec2::check_signature),
     // Its handler applies the rule `ec2tokens_validate`, with one exception.
     route!(Post as Read, "/v3/ec2tokens", Everybody, crate::ec2_tokens::create),
     // Limits.
-    route!(Get, "/v3/registered_limits", Rule("list_limits", none), limits::list_registered),
-    route!(Post, "/v3/registered_limits", Rule("modify_limits", none), limits::register),
-    route!(Get, "/v3/registered_limits/{limit_id}", Rule("list_limits", none), limits::show_registered),
-    route!(Patch, "/v3/registered_limits/{limit_id}", Rule("modify_limits", none), limits::update_registered),
-    route!(
-        Delete,
-        "/v3/registered_limits/{limit_id}",
-        Rule("modify_limits", none),
-        limits::delete_registered
-    ),
-    route!(Get, "/v3/limits/model", Rule("list_limits", none), limits::model),
-    route!(Get, "/v3/limits", Rule("list_limits", none), limits::list),
-    route!(Post, "/v3/limits", Rule("modify_limits", none), limits::create),
-    route!(Patch, "/v3/limits/{limit_id}", Rule("modify_limits", none), limits::update),
-    route!(Delete, "/v3/limits/{limit_id}", Rule("modify_limits", none), limits::delete),
-    route!(Get, "/v3/limits/{limit_id}", Rule("get_limit", limits::holder), limits::show),
+    route!(Get, "/v3/registered_limits", rule::LIST_LIMITS, limits::list_registered),
+    route!(Post, "/v3/registered_limits", rule::MODIFY_LIMITS, limits::register),
+    route!(Get, "/v3/registered_limits/{limit_id}", rule::LIST_LIMITS, limits::show_registered),
+    route!(Patch, "/v3/registered_limits/{limit_id}", rule::MODIFY_LIMITS, limits::update_registered),
+    route!(Delete, "/v3/registered_limits/{limit_id}", rule::MODIFY_LIMITS, limits::delete_registered),
+    route!(Get, "/v3/limits/model", rule::LIST_LIMITS, limits::model),
+    route!(Get, "/v3/limits", rule::LIST_LIMITS, limits::list),
+    route!(Post, "/v3/limits", rule::MODIFY_LIMITS, limits::create),
+    route!(Patch, "/v3/limits/{limit_id}", rule::MODIFY_LIMITS, limits::update),
+    route!(Delete, "/v3/limits/{limit_id}", rule::MODIFY_LIMITS, limits::delete),
+    route!(Get, "/v3/limits/{limit_id}", Rule(rule::GET_LIMIT, limits::holder), limits::show),
 ];

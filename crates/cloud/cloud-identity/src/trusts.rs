@@ -2,7 +2,7 @@
 
 use crate::credentials::check_unrestricted;
 use crate::lists::{link, only_page, page};
-use crate::{projects, roles, users};
+use crate::{policy as rule, projects, roles, users};
 use cloud_api::identity::Role;
 use cloud_api::identity::trusts::{
     CreateTrust, RoleReference, TrustResponse, TrustRole, TrustRoles, TrustView, Trusts, TrustsQuery,
@@ -10,8 +10,7 @@ use cloud_api::identity::trusts::{
 use cloud_api::{Created, NoContent, Success};
 use cloud_route::Query;
 use cloud_state::identity::{AssignmentTarget, RolesBy, Scope, Tables, Trust, TrustsBy};
-use cloud_state::rights::{Grant, Target};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
@@ -24,7 +23,7 @@ fn is_current(ctx: &Ctx<'_>, trust: &Trust) -> bool {
 }
 
 fn sees_all(ctx: &Ctx<'_>) -> bool {
-    [Grant::Admin, Grant::SystemReader].iter().any(|grant| grant.allows(ctx.caller(), &Target::default()))
+    rule::LIST_ALL_TRUSTS.allows(ctx)
 }
 
 /// The trust that the path names, if the caller may see it.
@@ -186,16 +185,13 @@ pub fn role(ctx: &Ctx<'_>, state: &State) -> Result<Success<TrustRole>, Halt> {
 
 /// `DELETE /v3/OS-TRUST/trusts/{trust_id}`. Its tokens end with it.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let trust = find(ctx, &state.identity)?;
+    let trust = find(ctx, &state.identity)?.to_change(ctx, rule::DELETE_TRUST)?;
     let caller = ctx.caller();
-    if trust.trustor != caller.token.user && !caller.has("admin") {
-        return Err(Fault::forbidden("Only the trustor or an administrator deletes a trust.").into());
-    }
 
     // Heat deletes a trust by that trust's own token.
     if caller.token.trust.as_ref() != Some(&trust.id) {
         check_unrestricted(&state.identity, caller)?;
     }
-    state.identity.trusts.remove(ctx.param("trust_id"));
+    state.identity.trusts.delete(trust);
     Ok(NoContent::EMPTY)
 }

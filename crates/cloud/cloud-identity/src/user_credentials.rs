@@ -1,13 +1,14 @@
 //! `/v3/credentials`: secrets that a user keeps here. Only the user and administrators see them.
 
 use crate::lists::{link, page};
-use crate::{factors, projects, users};
+use crate::{factors, policy as rule, projects, users};
 use cloud_api::identity::credentials::{
     CreateCredential, CredentialResponse, CredentialView, Credentials, UpdateCredential,
 };
 use cloud_api::{Created, Json, NoContent, Success};
 use cloud_state::identity::{AssignmentTarget, Tables, UserCredential, UserCredentialsBy};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::rights::Target;
+use cloud_state::{Ctx, Halt, State, ToChange};
 use data_encoding::HEXLOWER;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -31,15 +32,9 @@ pub fn ec2_keys(credential: &UserCredential) -> Option<(String, String)> {
     key("access").zip(key("secret"))
 }
 
-/// Refuses all but the user and administrators. EC2 keys have all of their user's roles, so a token of a
-/// trust or of an application credential, which has fewer, must neither read nor make them.
+/// Refuses all but the user's own login and administrators.
 pub fn check_access(ctx: &Ctx<'_>, user: &str) -> Result<(), Fault> {
-    let caller = ctx.caller();
-    let is_delegated = caller.token.trust.is_some() || caller.token.credential.is_some();
-    if caller.has("admin") || caller.token.user == user && !is_delegated {
-        return Ok(());
-    }
-    Err(Fault::forbidden("Credentials are for their user's own login, and for administrators."))
+    rule::MANAGE_CREDENTIALS.check_on(ctx, &Target::user(user))
 }
 
 fn check(all: &Tables, credential: &UserCredential) -> Result<(), Fault> {
@@ -69,7 +64,7 @@ fn check_role(ctx: &Ctx<'_>, all: &Tables, credential: &UserCredential) -> Resul
     let Some(project) = credential.project.as_ref().filter(|_| credential.credential_type == EC2) else {
         return Ok(());
     };
-    if ctx.caller().has("admin")
+    if ctx.caller().is_admin()
         || !all.roles_at(&credential.user, &AssignmentTarget::Project(project.clone())).is_empty()
     {
         return Ok(());
@@ -107,10 +102,21 @@ pub fn find<'s>(ctx: &Ctx<'_>, all: &'s Tables, id: &str) -> Result<&'s UserCred
     check_access(ctx, &found.user).map(|()| found)
 }
 
+pub fn remove(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
+    let credential = find(ctx, &state.identity, id)?.to_change(ctx, rule::MANAGE_CREDENTIALS)?;
+    state.identity.user_credentials.delete(credential);
+    Ok(())
+}
+
 fn view(ctx: &Ctx<'_>, credential: &UserCredential) -> CredentialView {
-    let UserCredential { id, user, project, credential_type, blob } = credential.clone();
-    let links = link(ctx, &format!("/v3/credentials/{id}"));
-    CredentialView { id, user_id: user, project_id: project, credential_type, blob, links }
+    CredentialView {
+        id: credential.id.clone(),
+        user_id: credential.user.clone(),
+        project_id: credential.project.clone(),
+        credential_type: credential.credential_type.clone(),
+        blob: credential.blob.clone(),
+        links: link(ctx, &format!("/v3/credentials/{}", credential.id)),
+    }
 }
 
 /// `POST /v3/credentials`.
@@ -143,8 +149,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Credentials>, Halt> 
     let caller = ctx.caller();
     check_access(ctx, &caller.token.user)?;
 
-    let user =
-        if caller.has("admin") { ctx.request.query("user_id") } else { Some(caller.token.user.clone()) };
+    let user = if caller.is_admin() { ctx.request.query("user_id") } else { Some(caller.token.user.clone()) };
     let candidates =
         user.map_or_else(|| all.select_all(), |user| all.select([UserCredentialsBy::User(&user)]));
     let (credentials, links) =
@@ -164,7 +169,8 @@ pub fn update(
     state: &mut State,
     body: UpdateCredential,
 ) -> Result<Success<CredentialResponse>, Halt> {
-    let old = find(ctx, &state.identity, ctx.param("credential_id"))?.clone();
+    let old =
+        find(ctx, &state.identity, ctx.param("credential_id"))?.to_change(ctx, rule::MANAGE_CREDENTIALS)?;
     let new = body.credential;
 
     // Its keys would sign as another user (CVE-2020-12691).
@@ -188,8 +194,6 @@ pub fn update(
 
 /// `DELETE /v3/credentials/{credential_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let id = ctx.param("credential_id");
-    find(ctx, &state.identity, id)?;
-    state.identity.user_credentials.remove(id);
+    remove(ctx, state, ctx.param("credential_id"))?;
     Ok(NoContent::EMPTY)
 }

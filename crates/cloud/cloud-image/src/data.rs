@@ -8,12 +8,13 @@
 //! ([`crate::ImageJob::Watch`]).
 
 use crate::limits::{self, Resource};
-use crate::visibility::{find, find_own, is_admin};
+use crate::policy as rule;
+use crate::visibility::find;
 use cloud_api::{Minor, NoContent};
 use cloud_route::{Input, Refusal};
 use cloud_state::image::{Content, Flow, Image, ImagesBy, PREFIX, Status, Writer};
 use cloud_state::service::{self, Signature};
-use cloud_state::{Ctx, Halt, Reply, State};
+use cloud_state::{Ctx, Halt, Owned, Reply, State, ToChange};
 use http_core::{Answer, Fault, Fields, Method, Request, requested_range};
 use levels::CloudLevel;
 
@@ -45,7 +46,7 @@ pub fn admit(state: &State, image: &Image, status: Status) -> Result<(), Fault> 
 }
 
 fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Result<NoContent, Halt> {
-    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
+    let mut image = find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule::UPLOAD_IMAGE)?;
     let kind = ctx.request.header("content-type").unwrap_or_default();
     if kind != "application/octet-stream" {
         return Err(Fault::new(
@@ -108,7 +109,7 @@ pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::whole(ctx.request)?;
     let f = Fields(&body);
     let ticket = ImagesBy::Ticket(f.need_text("ticket", 1..=100)?);
-    let Some(mut image) = state.image.images.by(ticket).next().cloned() else {
+    let Some(mut image) = state.image.images.by(ticket).next().map(Owned::for_cloud) else {
         return Err(Fault::new(410, "The image was deleted, or its upload was given up.").into());
     };
     image.writer = None;
@@ -138,7 +139,7 @@ pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `GET /v2/images/{image_id}/file`.
 pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
     let image = find(ctx, state, ctx.param("image_id"))?;
-    if image.status == Status::Deactivated && !is_admin(ctx) {
+    if image.status == Status::Deactivated && !ctx.caller().is_admin() {
         let message = "The requested image has been deactivated. Image data download is forbidden.";
         return Err(Fault::forbidden(message).into());
     }

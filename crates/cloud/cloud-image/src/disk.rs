@@ -1,9 +1,10 @@
 //! For other services: disks made of images, and images of disks.
 
 use crate::limits::{self, Resource};
-use crate::visibility::{find, is_admin};
+use crate::policy as rule;
+use crate::visibility::find;
 use cloud_state::image::{Image, Status, Visibility, Writer};
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, Owned, State};
 use http_core::Fault;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,13 +104,13 @@ pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Imag
     let owner = ctx.caller().project().map(str::to_owned);
     let owner =
         owner.ok_or_else(|| Fault::forbidden("An image belongs to a project; the token has none."))?;
-    if from.visibility == Visibility::Public && !is_admin(ctx) {
-        return Err(Fault::forbidden("You are not authorized to complete publicize_image action."));
+    if from.visibility == Visibility::Public {
+        rule::PUBLICIZE_IMAGE.check(ctx)?;
     }
 
     limits::check(state, &owner, &[Resource::Count, Resource::Uploading, Resource::Size])?;
     let now = ctx.now.into();
-    let image = Image {
+    let mut image = Image {
         id: ctx.new_uuid(),
         owner,
         name: Some(from.name),
@@ -132,6 +133,6 @@ pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Imag
         updated: now,
     };
 
-    state.image.images.put(image.clone());
+    state.image.images.put(image.duplicate());
     Ok(image)
 }

@@ -1,14 +1,15 @@
 //! Images: making, showing, listing and deleting them.
 
 use crate::limits::{self, Resource};
-use crate::visibility::{find, find_own, is_admin, is_owner, membership, view};
-use crate::{filters, imports, patch};
+use crate::visibility::{find, is_owner, membership, view};
+use crate::{filters, imports, patch, policy as rule};
 use cloud_api::image::{self as api, Images};
 use cloud_api::object::Object;
 use cloud_api::{Created, NoContent, Success};
 use cloud_state::image::{Image, ImagesBy, MemberStatus, PREFIX, Status, Visibility, Writer};
+use cloud_state::rights::Rule;
 use cloud_state::volume::status as volume_status;
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp, Work, WorkResult, list};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange, Work, WorkResult, list};
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -58,7 +59,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Object) -> Result<Created<
     let id = match Fields(&body).text("id", 36..=36)? {
         None => ctx.new_uuid(),
         // The id may be that of a deleted image, or of another Glance's file in the same pool.
-        Some(_) if !ctx.caller().has("admin") => {
+        Some(_) if !ctx.caller().is_admin() => {
             return Err(Fault::forbidden("Only an administrator may choose the id of an image.").into());
         }
         Some(id) if is_uuid(id) => id.to_owned(),
@@ -133,10 +134,8 @@ fn is_uuid(id: &str) -> bool {
 /// `DELETE /v2/images/{image_id}`. Volumes and servers that were made of it keep what they have.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let id = ctx.param("image_id");
-    let lost = |f: Fault| {
-        if f.status == 404 { Fault::not_found(format!("Failed to find image {id} to delete")) } else { f }
-    };
-    let mut image = find_own(ctx, state, id).map_err(lost)?;
+    let lost = |_| Fault::not_found(format!("Failed to find image {id} to delete"));
+    let mut image = find(ctx, state, id).map_err(lost)?.to_change(ctx, rule::DELETE_IMAGE)?;
     if image.protected {
         return Err(Fault::forbidden(format!("Image {id} is protected and cannot be deleted.")).into());
     }
@@ -150,8 +149,8 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     Ok(NoContent::EMPTY)
 }
 
-fn change_status(ctx: &Ctx<'_>, state: &mut State, to: Status) -> Result<NoContent, Halt> {
-    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
+fn change_status(ctx: &Ctx<'_>, state: &mut State, rule: Rule, to: Status) -> Result<NoContent, Halt> {
+    let mut image = find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule)?;
     if !image.has_file() {
         let message =
             format!("Not allowed to change an image that is {} to {}.", image.status.word(), to.word());
@@ -165,12 +164,12 @@ fn change_status(ctx: &Ctx<'_>, state: &mut State, to: Status) -> Result<NoConte
 
 /// `POST /v2/images/{image_id}/actions/deactivate`.
 pub fn deactivate(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    change_status(ctx, state, Status::Deactivated)
+    change_status(ctx, state, rule::DEACTIVATE, Status::Deactivated)
 }
 
 /// `POST /v2/images/{image_id}/actions/reactivate`.
 pub fn reactivate(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    change_status(ctx, state, Status::Active)
+    change_status(ctx, state, rule::REACTIVATE, Status::Active)
 }
 
 /// `GET /v2/images`.
@@ -204,8 +203,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Images>, Halt> {
             || match i.visibility {
                 Visibility::Public => true,
                 Visibility::Community => wants_community,
-                Visibility::Shared => is_admin(ctx) || shares(),
-                Visibility::Private => is_admin(ctx),
+                Visibility::Shared => ctx.caller().is_admin() || shares(),
+                Visibility::Private => ctx.caller().is_admin(),
             };
 
         i.status != Status::Deleted

@@ -2,14 +2,15 @@
 
 use crate::data;
 use crate::limits::{self, Resource};
-use crate::visibility::find_own;
+use crate::policy as rule;
+use crate::visibility::find;
 use cloud_api::image::imports::{
     ImportImage, ImportInfo, ImportMethod, ImportMethods, Task, TaskInput, TaskMethod, TaskRequest,
     TaskStatus, Tasks,
 };
 use cloud_api::{Accepted, Success};
 use cloud_state::image::{Image, ImagesBy, Import, Status, Writer};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -61,7 +62,7 @@ fn begin_download(
 
 /// `POST /v2/images/{image_id}/import`.
 pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Accepted, Halt> {
-    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
+    let mut image = find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule::UPLOAD_IMAGE)?;
     let now = ctx.now.into();
     if !body.stores.is_empty() {
         return Err(Fault::conflict("Multi backend is not supported at this site.").into());
@@ -98,7 +99,8 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Acc
 
 /// `GET /v2/images/{image_id}/tasks`: the last import.
 pub fn tasks(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tasks>, Halt> {
-    let Image { id, owner, import, why, .. } = find_own(ctx, state, ctx.param("image_id"))?;
+    let Image { id, owner, import, why, .. } =
+        find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule::GET_TASKS)?;
     let task = import.map(|import| {
         let (status, message) = match (import.ended, import.failure) {
             (None, _) => (TaskStatus::Processing, why),

@@ -53,7 +53,6 @@ pub const SERVICE: Service = Service {
     microversions: None,
     routes: routes::ROUTES,
     absent: routes::ABSENT,
-    rules: policy::RULES,
     jobs: work::jobs,
     finished: work::finished,
 };

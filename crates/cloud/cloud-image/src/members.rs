@@ -1,9 +1,10 @@
 //! Projects that an image is shared with. The owner adds them, and each says for itself whether its lists
 //! show the image.
 
-use crate::visibility::{find, find_own, is_admin, is_owner};
+use crate::policy as rule;
+use crate::visibility::find;
 use cloud_state::image::{Image, Member, MemberStatus, Visibility};
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Reply, State, ToChange};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ const COUNT_MAX: usize = 128;
 /// The members that the caller may see: the owner all, each of them himself.
 fn visible_members<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Vec<&'s Member> {
     let all = state.image.members.starting(&Member::key_of(&image.id, ""));
-    let sees_all = is_admin(ctx) || is_owner(ctx, image);
+    let sees_all = ctx.caller().sees(&image.owner);
     all.filter(|m| sees_all || ctx.caller().project() == Some(m.project.as_str())).collect()
 }
 
@@ -29,9 +30,9 @@ fn lost(ctx: &Ctx<'_>) -> Fault {
     Fault::not_found(format!("{member} not found in the member list of the image {image}."))
 }
 
-fn find_member(ctx: &Ctx<'_>, state: &State, image: &Image) -> Result<Member, Fault> {
+fn find_member<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Result<&'s Member, Fault> {
     let member = visible_members(ctx, state, image).into_iter().find(|m| m.project == ctx.param("member_id"));
-    member.cloned().ok_or_else(|| lost(ctx))
+    member.ok_or_else(|| lost(ctx))
 }
 
 /// `GET /v2/images/{image_id}/members`.
@@ -50,7 +51,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `POST /v2/images/{image_id}/members`.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let image = find_own(ctx, state, ctx.param("image_id"))?;
+    let image = find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule::ADD_MEMBER)?;
     shared(&image)?;
     let body = Fields::whole(ctx.request)?;
     let project = Fields(&body).need_text("member", 1..=255)?.to_owned();
@@ -75,10 +76,8 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `PUT /v2/images/{image_id}/members/{member_id}`: the member says whether it wants the image.
 pub fn answer(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let image = find(ctx, state, ctx.param("image_id"))?;
-    let mut member = find_member(ctx, state, image)?;
-    if !is_admin(ctx) && ctx.caller().project() != Some(member.project.as_str()) {
-        return Err(Fault::forbidden(format!("Not allowed to update members for image {}.", image.id)).into());
-    }
+    let refused = |_| Fault::forbidden(format!("Not allowed to update members for image {}.", image.id));
+    let mut member = find_member(ctx, state, image)?.to_change(ctx, rule::MODIFY_MEMBER).map_err(refused)?;
 
     let body = Fields::whole(ctx.request)?;
     let status = MemberStatus::parse(Fields(&body).need_text("status", 1..=255)?);
@@ -93,8 +92,8 @@ pub fn answer(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `DELETE /v2/images/{image_id}/members/{member_id}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let image = find_own(ctx, state, ctx.param("image_id"))?;
-    if !state.image.members.remove(&Member::key_of(&image.id, ctx.param("member_id"))) {
+    let image = find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule::DELETE_MEMBER)?;
+    if !state.image.members.remove_for_cloud(&Member::key_of(&image.id, ctx.param("member_id"))) {
         return Err(lost(ctx).into());
     }
     Ok(Answer::empty(204))

@@ -5,7 +5,7 @@
 use crate::visibility::find;
 use cloud_state::image::{Image, ImageJob, ImagesBy, Status};
 use cloud_state::volume::CopyStatus;
-use cloud_state::{Ctx, State, Timestamp};
+use cloud_state::{Ctx, Owned, State, Timestamp};
 use serde_json::{Map, Value};
 
 /// The property that lists the volumes of an image, as JSON.
@@ -59,7 +59,7 @@ pub fn backups<'s>(state: &'s State, project: &str, server: &str, backup_type: &
 pub fn delete(state: &mut State, now: Timestamp, id: &str) -> bool {
     let image =
         state.image.images.get(id).filter(|image| !image.protected && image.status != Status::Deleted);
-    let Some(image) = image.cloned() else { return false };
+    let Some(image) = image.map(Owned::for_cloud) else { return false };
     state.image.images.put(Image { status: Status::Deleted, writer: None, since: now, ..image });
     true
 }

@@ -1,11 +1,12 @@
 //! Changes of an image: lists of `{op, path, value}`, and tags.
 
-use crate::visibility::{find_own, is_admin, view};
+use crate::policy as rule;
+use crate::visibility::{find, view};
 use cloud_api::{Minor, NoContent, Success, image as api};
 use cloud_route::{Deferred, Input, Refusal};
 use cloud_state::image::{Image, Status, Visibility};
 use cloud_state::service::{Content, Signature};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::Fault;
 use serde_json::{Value, json};
 
@@ -95,8 +96,8 @@ pub fn set(ctx: &Ctx<'_>, image: &mut Image, key: &str, value: &Value) -> Result
         }
         "visibility" => {
             let to = value.as_str().and_then(Visibility::parse).ok_or_else(|| wrong(key, value))?;
-            if to == Visibility::Public && !is_admin(ctx) {
-                return Err(Fault::forbidden("You are not authorized to complete publicize_image action."));
+            if to == Visibility::Public {
+                rule::PUBLICIZE_IMAGE.check(ctx)?;
             }
             image.visibility = to;
         }
@@ -116,7 +117,7 @@ pub fn set(ctx: &Ctx<'_>, image: &mut Image, key: &str, value: &Value) -> Result
         }
         "owner" => {
             let to = text(key, value, TEXT_MAX)?;
-            if to != image.owner && !is_admin(ctx) {
+            if to != image.owner && !ctx.caller().is_admin() {
                 return Err(Fault::forbidden("You are not permitted to set an owner on this image."));
             }
             to.clone_into(&mut image.owner);
@@ -216,7 +217,7 @@ pub fn patch(
         return Err(Fault::new(415, message).with("accept-patch", KINDS).into());
     }
 
-    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
+    let mut image = find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule::MODIFY_IMAGE)?;
     let JsonPatch(changes) = body?;
 
     for change in &changes {
@@ -243,9 +244,8 @@ pub fn patch(
 
 fn tagged(ctx: &Ctx<'_>, state: &State) -> Result<Image, Fault> {
     let id = ctx.param("image_id");
-    let lost =
-        |f: Fault| if f.status == 404 { Fault::not_found(format!("Image {id} not found.")) } else { f };
-    find_own(ctx, state, id).map_err(lost)
+    let lost = |_| Fault::not_found(format!("Image {id} not found."));
+    find(ctx, state, id).map_err(lost)?.to_change(ctx, rule::MODIFY_IMAGE)
 }
 
 /// `PUT /v2/images/{image_id}/tags/{tag}`.

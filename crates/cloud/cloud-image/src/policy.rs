@@ -1,26 +1,33 @@
-//! The rules of images: who may do what. Whose an image is, is looked at where it is found (`images::find`):
-//! an image that somebody may not see does not exist for them.
+//! The rules of images. An image that somebody may not see does not exist for them (`visibility`).
 
-use cloud_state::rights::Grant::{Admin, Token};
-use cloud_state::rights::Rule;
+use cloud_state::rights::{ADMIN, ANYBODY, OWNER};
+use http_core::Fault;
 
-pub const RULES: &[Rule] = &[
-    ("get_versions", &[Token]),
-    ("get_schema", &[Token]),
-    ("get_images", &[Token]),
-    ("add_image", &[Token]),
-    ("get_image", &[Token]),
-    ("modify_image", &[Token]),
-    ("delete_image", &[Token]),
-    ("upload_image", &[Token]),
-    ("download_image", &[Token]),
-    ("deactivate", &[Token]),
-    ("reactivate", &[Token]),
-    ("get_members", &[Token]),
-    ("add_member", &[Token]),
-    ("modify_member", &[Token]),
-    ("delete_member", &[Token]),
-    ("get_metadefs", &[Token]),
+fn refusal(rule: &str) -> Fault {
+    Fault::forbidden(format!("You are not authorized to complete {rule} action."))
+}
+
+cloud_state::rules! {
+    refusal;
+    GET_VERSIONS = "get_versions", ANYBODY;
+    GET_SCHEMA = "get_schema", ANYBODY;
+    GET_IMAGES = "get_images", ANYBODY;
+    ADD_IMAGE = "add_image", ANYBODY;
+    GET_IMAGE = "get_image", ANYBODY;
+    MODIFY_IMAGE = "modify_image", OWNER;
+    DELETE_IMAGE = "delete_image", OWNER;
+    UPLOAD_IMAGE = "upload_image", OWNER;
+    DOWNLOAD_IMAGE = "download_image", ANYBODY;
+    DEACTIVATE = "deactivate", OWNER;
+    REACTIVATE = "reactivate", OWNER;
+    GET_MEMBERS = "get_members", ANYBODY;
+    ADD_MEMBER = "add_member", OWNER;
+    /// A member's record belongs to the project that the image is shared with.
+    MODIFY_MEMBER = "modify_member", OWNER;
+    DELETE_MEMBER = "delete_member", OWNER;
+    GET_METADEFS = "get_metadefs", ANYBODY;
     // All projects share the names of namespaces (OSSN-0088).
-    ("modify_metadefs", &[Admin]),
-];
+    MODIFY_METADEFS = "modify_metadefs", ADMIN;
+    PUBLICIZE_IMAGE = "publicize_image", ADMIN;
+    GET_TASKS = "get_tasks", OWNER;
+}

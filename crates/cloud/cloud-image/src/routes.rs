@@ -1,22 +1,16 @@
 //! The paths of images, each with its rule and its handler.
 
 use crate::metadefs::{associations, namespaces, objects, properties, tags};
-use crate::{data, images, imports, limits, members, patch, schemas};
+use crate::{data, images, imports, limits, members, patch, policy as rule, schemas};
 use cloud_api::Invalid;
-use cloud_route::route;
-use cloud_state::rights::Target;
-use cloud_state::service::May::{self, Everybody, Rule};
+use cloud_route::{route, under};
+use cloud_state::service::May::{self, Everybody};
 use cloud_state::service::{Absent, Entry, change, read};
-use cloud_state::{Ctx, State};
 use http_core::Method::{Delete, Post, Put};
 use http_core::{Fault, Route};
 
-fn none(_: &Ctx<'_>, _: &State) -> Target {
-    Target::default()
-}
-
-const READ_METADEFS: May = Rule("get_metadefs", none);
-const EDIT_METADEFS: May = Rule("modify_metadefs", none);
+const READ_METADEFS: May = under(rule::GET_METADEFS);
+const EDIT_METADEFS: May = under(rule::MODIFY_METADEFS);
 
 fn refusal(Invalid { field, reason, .. }: Invalid) -> Fault {
     Fault::bad_request(match field {
@@ -34,38 +28,39 @@ pub const ABSENT: &[Absent] = &[
     ("/v2/stores", "several stores of images"),
 ];
 
-/// The first route that fits is taken.
+/// The first route that fits is taken. A handler that changes an image names its own rule, once it has found
+/// the image.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, images::versions),
     read("/versions", Everybody, images::listed_versions),
-    read("/v2", Rule("get_versions", none), images::root),
-    route!(Get, "/v2/images", Rule("get_images", none), images::list),
-    route!(Post, "/v2/images", Rule("add_image", none), images::create),
-    route!(Get, "/v2/images/{image_id}", Rule("get_image", none), images::show),
-    route!(Patch, "/v2/images/{image_id}", Rule("modify_image", none), patch::patch),
-    route!(Delete, "/v2/images/{image_id}", Rule("delete_image", none), images::delete),
-    route!(Put, "/v2/images/{image_id}/file", Rule("upload_image", none), data::upload),
-    read("/v2/images/{image_id}/file", Rule("download_image", none), data::download),
-    route!(Put, "/v2/images/{image_id}/stage", Rule("upload_image", none), data::stage),
-    route!(Post, "/v2/images/{image_id}/import", Rule("upload_image", none), imports::import),
-    route!(Get, "/v2/images/{image_id}/tasks", Rule("get_image", none), imports::tasks),
+    read("/v2", under(rule::GET_VERSIONS), images::root),
+    route!(Get, "/v2/images", rule::GET_IMAGES, images::list),
+    route!(Post, "/v2/images", rule::ADD_IMAGE, images::create),
+    route!(Get, "/v2/images/{image_id}", rule::GET_IMAGE, images::show),
+    route!(Patch, "/v2/images/{image_id}", rule::GET_IMAGE, patch::patch),
+    route!(Delete, "/v2/images/{image_id}", rule::GET_IMAGE, images::delete),
+    route!(Put, "/v2/images/{image_id}/file", rule::GET_IMAGE, data::upload),
+    read("/v2/images/{image_id}/file", under(rule::DOWNLOAD_IMAGE), data::download),
+    route!(Put, "/v2/images/{image_id}/stage", rule::GET_IMAGE, data::stage),
+    route!(Post, "/v2/images/{image_id}/import", rule::GET_IMAGE, imports::import),
+    route!(Get, "/v2/images/{image_id}/tasks", rule::GET_IMAGE, imports::tasks),
     // (The ticket in the body is the right to do it.)
     change(Put, "/v2/uploads", Everybody, data::uploaded),
-    route!(Post, "/v2/images/{image_id}/actions/deactivate", Rule("deactivate", none), images::deactivate),
-    route!(Post, "/v2/images/{image_id}/actions/reactivate", Rule("reactivate", none), images::reactivate),
-    route!(Put, "/v2/images/{image_id}/tags/{tag}", Rule("modify_image", none), patch::add_tag),
-    route!(Delete, "/v2/images/{image_id}/tags/{tag}", Rule("modify_image", none), patch::remove_tag),
-    read("/v2/images/{image_id}/members", Rule("get_members", none), members::list),
-    change(Post, "/v2/images/{image_id}/members", Rule("add_member", none), members::add),
-    read("/v2/images/{image_id}/members/{member_id}", Rule("get_members", none), members::show),
-    change(Put, "/v2/images/{image_id}/members/{member_id}", Rule("modify_member", none), members::answer),
-    change(Delete, "/v2/images/{image_id}/members/{member_id}", Rule("delete_member", none), members::remove),
-    route!(Get, "/v2/info/import", Rule("get_versions", none), imports::info),
-    read("/v2/info/stores", Rule("get_versions", none), data::stores),
-    read("/v2/info/stores/detail", Rule("get_versions", none), data::stores),
-    route!(Get, "/v2/info/usage", Rule("get_versions", none), limits::show),
-    read("/v2/schemas/{name}", Rule("get_schema", none), schemas::show),
-    route!(Get, "/v2/schemas/metadefs/{name}", Rule("get_schema", none), schemas::of_metadefs),
+    route!(Post, "/v2/images/{image_id}/actions/deactivate", rule::GET_IMAGE, images::deactivate),
+    route!(Post, "/v2/images/{image_id}/actions/reactivate", rule::GET_IMAGE, images::reactivate),
+    route!(Put, "/v2/images/{image_id}/tags/{tag}", rule::GET_IMAGE, patch::add_tag),
+    route!(Delete, "/v2/images/{image_id}/tags/{tag}", rule::GET_IMAGE, patch::remove_tag),
+    read("/v2/images/{image_id}/members", under(rule::GET_MEMBERS), members::list),
+    change(Post, "/v2/images/{image_id}/members", under(rule::GET_IMAGE), members::add),
+    read("/v2/images/{image_id}/members/{member_id}", under(rule::GET_MEMBERS), members::show),
+    change(Put, "/v2/images/{image_id}/members/{member_id}", under(rule::GET_IMAGE), members::answer),
+    change(Delete, "/v2/images/{image_id}/members/{member_id}", under(rule::GET_IMAGE), members::remove),
+    route!(Get, "/v2/info/import", rule::GET_VERSIONS, imports::info),
+    read("/v2/info/stores", under(rule::GET_VERSIONS), data::stores),
+    read("/v2/info/stores/detail", under(rule::GET_VERSIONS), data::stores),
+    route!(Get, "/v2/info/usage", rule::GET_VERSIONS, limits::show),
+    read("/v2/schemas/{name}", under(rule::GET_SCHEMA), schemas::show),
+    route!(Get, "/v2/schemas/metadefs/{name}", rule::GET_SCHEMA, schemas::of_metadefs),
     route!(Get, "/v2/metadefs/resource_types", READ_METADEFS, associations::resource_types),
     route!(Get, "/v2/metadefs/namespaces", READ_METADEFS, namespaces::list),
     route!(Post, "/v2/metadefs/namespaces", EDIT_METADEFS, namespaces::create),

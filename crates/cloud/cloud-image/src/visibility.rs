@@ -5,10 +5,6 @@ use cloud_state::image::{Image, Member, Status, Visibility};
 use cloud_state::{Ctx, State};
 use http_core::Fault;
 
-pub fn is_admin(ctx: &Ctx<'_>) -> bool {
-    ctx.caller().has("admin")
-}
-
 pub fn is_owner(ctx: &Ctx<'_>, image: &Image) -> bool {
     ctx.caller().project() == Some(image.owner.as_str())
 }
@@ -22,22 +18,12 @@ pub fn membership<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Option<
 pub fn find<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Image, Fault> {
     let sees = |i: &&Image| {
         i.status != Status::Deleted
-            && (is_admin(ctx)
-                || is_owner(ctx, i)
+            && (ctx.caller().sees(&i.owner)
                 || matches!(i.visibility, Visibility::Public | Visibility::Community)
                 || i.visibility == Visibility::Shared && membership(ctx, state, i).is_some())
     };
     let image = state.image.images.get(id).filter(sees);
     image.ok_or_else(|| Fault::not_found(format!("No image found with ID {id}")))
-}
-
-/// An image that the caller may change.
-pub fn find_own(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Image, Fault> {
-    let image = find(ctx, state, id)?;
-    if !is_admin(ctx) && !is_owner(ctx, image) {
-        return Err(Fault::forbidden("You do not own this image"));
-    }
-    Ok(image.clone())
 }
 
 /// An image as clients see it.
@@ -52,7 +38,7 @@ pub fn view(ctx: &Ctx<'_>, state: &State, image: &Image) -> api::Image {
 
     // Stock's services would clone the file by its URL.
     let store = &state.storage().images;
-    let may_read = image.status != Status::Deactivated || is_admin(ctx);
+    let may_read = image.status != Status::Deactivated || ctx.caller().is_admin();
     let has_url = known.is_some() && may_read && image.refusal().is_none() && store.show_direct_url;
     let ceph = ctx.local.ceph.as_ref().filter(|_| has_url);
 

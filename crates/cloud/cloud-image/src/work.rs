@@ -2,10 +2,10 @@
 
 use cloud_state::feed::Changes;
 use cloud_state::holders::{self, Action};
-use cloud_state::image::{Content, Image, ImageJob, ImagesBy, Status, Writer};
+use cloud_state::image::{Content, Image, ImageJob, ImagesBy, Member, Status, Writer};
 use cloud_state::jobs::{self, Job, JobOutcome, JobUpdate};
 use cloud_state::volume::status as volume_status;
-use cloud_state::{State, Timestamp};
+use cloud_state::{Owned, State, Timestamp};
 use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
@@ -65,7 +65,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     | ImageJob::Delete { image: id }) = done;
 
     let now = Timestamp::from(now);
-    let Some(mut image) = state.image.images.get(id).cloned() else { return };
+    let Some(mut image) = state.image.images.get(id).map(Owned::for_cloud) else { return };
     if desired_job(state, &image, now).as_ref() != Some(done) {
         return;
     }
@@ -77,8 +77,11 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
 
     match (done, outcome) {
         (ImageJob::Delete { .. }, JobOutcome::Done) => {
-            state.image.members.remove_all(|m| m.image == image.id);
-            state.image.images.remove(&image.id);
+            let members = state.image.members.starting(&Member::key_of(&image.id, ""));
+            for member in members.map(Owned::for_cloud).collect::<Vec<_>>() {
+                state.image.members.delete(member);
+            }
+            state.image.images.delete(image);
             return;
         }
         (ImageJob::Watch { .. }, JobOutcome::Done) => {

@@ -10,7 +10,7 @@ use cloud_state::balancer::{
 };
 use cloud_state::compute::Imported;
 use cloud_state::network::{GroupRule, Port, PortsBy, RulesBy, Withheld};
-use cloud_state::{Halt, State};
+use cloud_state::{Halt, Owned, State};
 use http_core::{Fault, Method};
 use serde_json::{Value, json};
 
@@ -63,7 +63,7 @@ pub fn balancer(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         return refuse("It has several addresses, and a balancer here has one. Make one for each.");
     }
 
-    let port = need(&import.state.network.ports, "port", r.str("vip_port_id"))?.clone();
+    let port = need(&import.state.network.ports, "port", r.str("vip_port_id"))?.for_cloud();
     let address = r.parse("vip_address")?;
     let Some(fixed) = port.ips.iter().find(|fixed| fixed.address == address) else {
         return refuse("Its port lacks its address.");
@@ -167,7 +167,7 @@ pub fn close_listener(state: &mut State, kind: Kind, refused: &Value) -> Option<
         Kind::L7Rule => Policy::table(all).get(refused["l7policy_id"].as_str()?)?.parent.as_str(),
         _ => return None,
     };
-    let listener = Listener::table(all).get(id)?.clone();
+    let listener = Listener::table(all).get(id)?.for_cloud();
     if !is_waiting(state, &listener.balancer) {
         return Some(format!(" Listener {} serves other requests without it. Check that.", listener.id));
     }
@@ -199,8 +199,8 @@ fn part<T: Settings>(
     };
 
     let table = T::table_mut(&mut import.state.balancer);
-    let row = need(table, "new record", made["id"].as_str().unwrap_or_default())?.clone();
-    table.remove(&row.id);
+    let row = need(table, "new record", made["id"].as_str().unwrap_or_default())?.for_cloud();
+    table.remove_for_cloud(&row.id);
 
     let created = r.created()?;
     table.put(Resource { id, created, updated: r.time("updated_at")?.unwrap_or(created), ..row });
@@ -285,7 +285,7 @@ pub fn member(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     part::<Member>(import, r, (&path, "member"), FIELDS, Value::Null)?;
 
     let state = &mut *import.state;
-    let member = need(Member::table(&state.balancer), "new record", r.str("id"))?.clone();
+    let member = need(Member::table(&state.balancer), "new record", r.str("id"))?.for_cloud();
     if loses_its_guard(state, &member) {
         Member::table_mut(&mut state.balancer).put(Resource { is_up: false, ..member });
         import.note(

@@ -1,7 +1,6 @@
 //! Nova's records. A server comes shelved: with its disks and ports, and without a host.
 
 use crate::record::{Import, Record, check_new, need, refuse};
-use cloud_state::State;
 use cloud_state::compute::hardware::{Bus, Drive, Properties};
 use cloud_state::compute::{
     Aggregate, DesiredState, Disk, Flavor, FlavorsBy, Group, KeyPair, Nic, Number, Plug, Quota, Server, Size,
@@ -9,6 +8,7 @@ use cloud_state::compute::{
 };
 use cloud_state::network::{Port, PortsBy};
 use cloud_state::volume::AttachmentsBy;
+use cloud_state::{Owned, State};
 use host_state::{Key, Power};
 use http_core::Fault;
 use std::collections::BTreeSet;
@@ -226,7 +226,7 @@ fn nics(state: &mut State, r: Record<'_>, s: &Server) -> Result<Vec<Nic>, Fault>
 
     let ports =
         state.network.ports.by(PortsBy::Device(&s.id)).filter(|port| port.owner.starts_with("compute:"));
-    let mut ports: Vec<Port> = ports.cloned().collect();
+    let mut ports: Vec<Port> = ports.map(Owned::for_cloud).collect();
     if let Some(mac) = macs.iter().find(|mac| ports.iter().all(|port| !port.mac.eq_ignore_ascii_case(mac))) {
         return refuse(format!("Its port with the address {mac:.17} has not come."));
     }

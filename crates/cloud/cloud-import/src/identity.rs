@@ -13,7 +13,7 @@ use cloud_state::key_manager::{self, Details, Entity};
 use cloud_state::network::{self, NetworksBy, PoolsBy, PortsBy, QosBy, RoutersBy, RulesBy};
 use cloud_state::table::{Row, Table};
 use cloud_state::vault::mac;
-use cloud_state::{State, Timestamp, uuid_of};
+use cloud_state::{Owned, State, Timestamp, uuid_of};
 use http_core::Fault;
 use serde_json::Value;
 
@@ -27,6 +27,17 @@ fn rewrite<R: Row + Clone>(table: &mut Table<R>, change: impl Fn(&mut R) -> bool
         let key = row.key();
         if change(&mut row) {
             table.remove(&key);
+            table.put(row);
+        }
+    }
+}
+
+/// The same for those of projects and users.
+fn rewrite_owned<R: Row + Owned>(table: &mut Table<R>, change: impl Fn(&mut R) -> bool) {
+    for mut row in table.iter().map(Owned::for_cloud).collect::<Vec<_>>() {
+        let key = row.key();
+        if change(&mut row) {
+            table.remove_for_cloud(&key);
             table.put(row);
         }
     }
@@ -56,15 +67,15 @@ fn change_id(all: &mut Tables, old: &str, new: &str) {
 
     rewrite(&mut all.implied, |i| swap(&mut i.prior) | swap(&mut i.implied));
     rewrite(&mut all.members, |m| swap(&mut m.user));
-    rewrite(&mut all.credentials, |c| {
+    rewrite_owned(&mut all.credentials, |c| {
         swap(&mut c.user) | swap(&mut c.project) | c.roles.iter_mut().any(swap)
     });
 
-    rewrite(&mut all.access_rules, |r| swap(&mut r.user));
-    rewrite(&mut all.user_credentials, |c| swap(&mut c.user) | swap_some(&mut c.project));
+    rewrite_owned(&mut all.access_rules, |r| swap(&mut r.user));
+    rewrite_owned(&mut all.user_credentials, |c| swap(&mut c.user) | swap_some(&mut c.project));
     rewrite(&mut all.users, |u| swap_some(&mut u.default_project));
     rewrite(&mut all.projects, |p| swap_some(&mut p.parent));
-    rewrite(&mut all.trusts, |t: &mut Trust| {
+    rewrite_owned(&mut all.trusts, |t: &mut Trust| {
         let had_role = t.roles.remove(old) && t.roles.insert(new.to_owned());
         had_role | swap(&mut t.trustor) | swap(&mut t.trustee) | swap_some(&mut t.project)
     });
@@ -72,7 +83,7 @@ fn change_id(all: &mut Tables, old: &str, new: &str) {
 
 /// A user gets another id as the creator of secrets or containers, and in their ACLs.
 fn change_user_id<T: Details>(table: &mut Table<Entity<T>>, old: &str, new: &str) {
-    rewrite(table, |entity| {
+    rewrite_owned(table, |entity| {
         let mut is_changed = swap_id(&mut entity.creator, old, new);
         for reader in entity.acl.iter_mut().flat_map(|acl| &mut acl.users) {
             is_changed |= swap_id(reader, old, new);
@@ -196,8 +207,8 @@ pub fn project(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             let state = &mut *import.state;
             state.identity.projects.remove(&own);
             change_id(&mut state.identity, &own, &row.id);
-            state.network.rules.remove_by(RulesBy::Project(&own));
-            state.network.groups.remove_by(network::GroupsBy::Project(&own));
+            state.network.rules.remove_by_for_cloud(RulesBy::Project(&own));
+            state.network.groups.remove_by_for_cloud(network::GroupsBy::Project(&own));
             row.enabled = true;
         }
     }
@@ -281,7 +292,9 @@ pub fn user(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         Some(own) => {
             state.identity.users.remove(&own.id);
             change_id(&mut state.identity, &own.id, &row.id);
-            rewrite(&mut state.compute.keys, |key: &mut KeyPair| swap_id(&mut key.user, &own.id, &row.id));
+            rewrite_owned(&mut state.compute.keys, |key: &mut KeyPair| {
+                swap_id(&mut key.user, &own.id, &row.id)
+            });
             change_user_id(&mut state.key_manager.secrets, &own.id, &row.id);
             change_user_id(&mut state.key_manager.containers, &own.id, &row.id);
             row = User { id: row.id, extra: row.extra, default_project: row.default_project, ..own };

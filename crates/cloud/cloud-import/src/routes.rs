@@ -11,7 +11,11 @@ use cloud_state::storage::CephPool;
 use cloud_state::{Ctx, Halt, Service, State};
 use http_core::{Fault, Form};
 
-const ADMIN: Rule = ("import", &[Grant::Admin]);
+const ADMIN: Rule = Rule {
+    name: "import",
+    grants: &[Grant::Admin],
+    refusal: |_| Fault::forbidden("Only administrators import."),
+};
 
 fn refusal(Invalid { field, reason, .. }: Invalid) -> Fault {
     Fault::bad_request(format!("Invalid input for {}: {reason}", field.as_deref().unwrap_or("the body")))
@@ -39,7 +43,7 @@ pub const SERVICE: Service = Service {
         route!(Post, "/commit", ADMIN, handover::commit),
     ],
     absent: &[],
-    rules: &[ADMIN],
+
     jobs: no_jobs,
     finished: none_finished,
 };

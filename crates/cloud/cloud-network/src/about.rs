@@ -3,7 +3,7 @@
 use crate::input::fault;
 use crate::lists::{self, Listing, Shown};
 use crate::visibility::Visibility;
-use crate::{routers, standard};
+use crate::{policy as rule, routers, standard};
 use cloud_api::network::{Resource, about as api};
 use cloud_api::{Link, Relation, Success};
 use cloud_state::network::Host;
@@ -235,7 +235,7 @@ fn shown_agent(h: &Host) -> api::Agent {
 
 /// Neutron refuses nobody a list: it leaves out what the caller may not see.
 fn visible_agents<'s>(ctx: &Ctx<'_>, state: &'s State) -> impl Iterator<Item = api::Agent> + use<'s> {
-    let hosts = crate::policy::allows(ctx, "get_agent").then(|| state.network.hosts.iter());
+    let hosts = rule::GET_AGENT.allows(ctx).then(|| state.network.hosts.iter());
     hosts.into_iter().flatten().map(shown_agent)
 }
 

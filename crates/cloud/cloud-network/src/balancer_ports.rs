@@ -5,21 +5,21 @@
 use crate::input::fault;
 use crate::ports::{self, IpOwner, IpRequest, allocate};
 use crate::visibility::Visibility;
-use crate::{dependents, networks, quotas, subnets};
+use crate::{dependents, networks, policy as rule, quotas, subnets};
 use cloud_state::balancer::{PORT_OWNER, PlacementsBy};
 use cloud_state::network::{Port, RetiredPort, Subnet, SubnetsBy};
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, Owned, State, ToChange};
 use core::net::IpAddr;
 use http_core::Fault;
 use levels::CloudLevel;
 
 /// The subnet of this id, or else the network's subnet for an address. IPv4 comes first.
-pub fn find_subnet(
+pub fn find_subnet<'s>(
     ctx: &Ctx<'_>,
-    state: &State,
+    state: &'s State,
     (network, subnet): (Option<&str>, Option<&str>),
     address: Option<IpAddr>,
-) -> Result<Subnet, Fault> {
+) -> Result<&'s Subnet, Fault> {
     let all = &state.network;
     let visibility = Visibility::of(ctx);
     let found = match (network, subnet) {
@@ -32,7 +32,7 @@ pub fn find_subnet(
             all.subnets.by(SubnetsBy::Network(&network.id)).filter(fits).min_by_key(|s| s.is_v6())
         }
     };
-    found.cloned().ok_or_else(|| Fault::bad_request("The network has no such subnet."))
+    found.ok_or_else(|| Fault::bad_request("The network has no such subnet."))
 }
 
 /// Makes a balancer's port, if the caller could make one there himself.
@@ -40,27 +40,27 @@ pub fn create(
     ctx: &Ctx<'_>,
     state: &mut State,
     (project, balancer): (&str, &str),
-    subnet: &Subnet,
+    (network, subnet): (&str, &str),
     address: Option<IpAddr>,
 ) -> Result<Port, Fault> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
-    let network = networks::find(all, &visibility, &subnet.network)?;
+    let network = networks::find(all, &visibility, network)?;
     if !visibility.owns(&network.project) && !visibility.shares(all, network) {
         return Err(Fault::forbidden(format!("The project may have no ports in network {}.", network.id)));
     }
 
     quotas::check(all, project, "port", 1)?;
-    let mut port = ports::new(ctx, all, project, &subnet.network, PORT_OWNER, balancer);
+    let mut port = ports::new(ctx, all, project, &network.id, PORT_OWNER, balancer);
     port.security = network.port_security;
     port.name = format!("octavia-lb-{balancer}");
 
-    let ip_request = [IpRequest { subnet: Some(subnet.id.clone()), address }];
+    let ip_request = [IpRequest { subnet: Some(subnet.to_owned()), address }];
     ports::check_ip_requests(all, &visibility, &port, ip_request.iter())?;
-    let to = IpOwner { network: &subnet.network, owner: PORT_OWNER, mac: &port.mac, has: &[] };
+    let to = IpOwner { network: &network.id, owner: PORT_OWNER, mac: &port.mac, has: &[] };
     port.ips = allocate(ctx, all, to, Some(&ip_request))?;
-    port.ips.retain(|fixed| fixed.subnet == subnet.id);
-    all.ports.put(port.clone());
+    port.ips.retain(|fixed| fixed.subnet == subnet);
+    all.ports.put(port.duplicate());
     Ok(port)
 }
 
@@ -71,7 +71,8 @@ pub fn borrow(
     (project, balancer): (&str, &str),
     id: &str,
 ) -> Result<Port, Fault> {
-    let mut port = ports::find(&state.network, &Visibility::of(ctx), id)?.clone();
+    let mut port =
+        ports::find(&state.network, &Visibility::of(ctx), id)?.to_change(ctx, rule::UPDATE_PORT)?;
     if port.project != project {
         return Err(Fault::forbidden(format!("Port {id} belongs to another project.")));
     }
@@ -86,7 +87,7 @@ pub fn borrow(
 
     (port.device, port.owner, port.up) = (balancer.to_owned(), PORT_OWNER.to_owned(), true);
     port.meta.touch(ctx.now);
-    state.network.ports.put(port.clone());
+    state.network.ports.put(port.duplicate());
     Ok(port)
 }
 
@@ -114,8 +115,8 @@ pub fn release(ctx: &Ctx<'_>, state: &mut State, id: &str, is_borrowed: bool, re
     retire(state, id, revision);
 
     let all = &mut state.network;
-    let Some(mut port) = all.ports.get(id).filter(|_| is_borrowed).cloned() else {
-        return ports::remove(all, id);
+    let Some(mut port) = all.ports.get(id).filter(|_| is_borrowed).map(Owned::for_cloud) else {
+        return ports::remove_for_cloud(all, id);
     };
     (port.device, port.owner, port.host) = Default::default();
     port.security |= all.networks.get(&port.network).is_none_or(|network| network.port_security);

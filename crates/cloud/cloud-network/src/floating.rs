@@ -6,7 +6,7 @@ use crate::lists::{self, Listing, Shown};
 use crate::ports::{self, IpOwner, IpRequest, allocate};
 use crate::standard::{Creation, create_all, standard};
 use crate::visibility::Visibility;
-use crate::{dns, forwarding, networks, quotas};
+use crate::{dns, forwarding, networks, policy as rule, quotas};
 use cloud_api::network::ports::Status;
 use cloud_api::network::{Create, Resource, Update, floating as api};
 use cloud_api::{Json, NoContent, Success};
@@ -15,7 +15,7 @@ use cloud_state::network::{
     Floating, FloatingBy, FloatingName, ForwardingsBy, INTERFACE, Meta, PortsBy, SubnetsBy, Tables, Target,
 };
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use core::net::IpAddr;
 use http_core::Fault;
 
@@ -264,7 +264,7 @@ pub fn update(
 ) -> Shown<api::FloatingIp> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
-    let mut of = find(all, &visibility, ctx.param("id"))?.clone();
+    let mut of = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_FLOATINGIP)?;
     let Update(new) = body.0?;
     let has_more = new.port_id.is_some() || new.fixed_ip_address.is_some() || new.qos_policy_id.is_some();
     if has_more || new.description.is_none() {
@@ -281,15 +281,16 @@ pub fn update(
 /// `DELETE /v2.0/floatingips/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let of = find(all, &Visibility::of(ctx), ctx.param("id"))?.clone();
-    remove(all, &of);
+    let of = find(all, &Visibility::of(ctx), ctx.param("id"))?.to_change(ctx, rule::DELETE_FLOATINGIP)?;
+    remove(all, of);
     Ok(NoContent::EMPTY)
 }
 
 /// Removes an address with its forwardings.
-pub fn remove(all: &mut Tables, f: &Floating) {
+pub fn remove(all: &mut Tables, f: Floating) {
     all.forwardings.remove_by(ForwardingsBy::Floating(&f.id));
-    all.floating.remove(&f.id);
+
     all.floating_names.remove(&f.id);
-    ports::remove(all, &f.holder);
+    ports::remove_for_cloud(all, &f.holder);
+    all.floating.delete(f);
 }

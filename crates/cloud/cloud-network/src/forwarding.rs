@@ -3,12 +3,13 @@
 use crate::floating;
 use crate::input::{bad_of, fault, required};
 use crate::lists;
+use crate::policy as rule;
 use crate::visibility::Visibility;
 use cloud_api::network::forwarding as api;
 use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
 use cloud_state::network::{Floating, FloatingBy, ForwardingsBy, PortForwarding, Tables};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use core::net::{IpAddr, SocketAddrV4};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -80,7 +81,12 @@ fn store(
     old: Option<&PortForwarding>,
     new: api::PortForwardingSettings,
 ) -> Result<Json, Fault> {
-    let mut parent = parent(ctx, all)?.clone();
+    let rule = if old.is_some() {
+        rule::UPDATE_FLOATINGIP_PORT_FORWARDING
+    } else {
+        rule::CREATE_FLOATINGIP_PORT_FORWARDING
+    };
+    let mut parent = parent(ctx, all)?.to_change(ctx, rule)?;
     if let Some(target) = &parent.target {
         let message =
             format!("Floating IP {} is associated with port {} as a whole.", parent.id, target.port);
@@ -168,7 +174,7 @@ pub fn update(
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let id = find(ctx, all)?.id.clone();
-    let mut parent = parent(ctx, all)?.clone();
+    let mut parent = parent(ctx, all)?.to_change(ctx, rule::DELETE_FLOATINGIP_PORT_FORWARDING)?;
     all.forwardings.remove(&id);
     parent.meta.touch(ctx.now);
     all.floating.put(parent);

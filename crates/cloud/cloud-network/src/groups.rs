@@ -7,14 +7,14 @@ use crate::input::{self, fault};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard, time};
 use crate::visibility::Visibility;
-use crate::{default_rules, quotas, rule_match, sharing};
+use crate::{default_rules, policy as rule, quotas, rule_match, sharing};
 use cloud_api::network::{Create, Resource, Update, groups as api};
 use cloud_api::{Json, NoContent, Success};
 use cloud_route::Deferred;
 use cloud_state::compute::Server;
 use cloud_state::network::{Group, GroupRule, GroupsBy, Meta, Port, PortsBy, RulesBy, Tables};
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State, uuid_of};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange, uuid_of};
 use http_core::Fault;
 use levels::CloudLevel;
 use types::Utime;
@@ -207,7 +207,7 @@ pub fn update(
     let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
 
-    let mut group = find(all, &visibility, ctx.param("id"))?.clone();
+    let mut group = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_SECURITY_GROUP)?;
     let Update(new) = body.0?;
     if let Some(stateful) = new.stateful.filter(|stateful| *stateful != group.stateful) {
         if all.ports.totals(PortsBy::Group(&group.id)).count > 0 {
@@ -240,7 +240,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
 
-    let group = find(all, &visibility, ctx.param("id"))?.clone();
+    let group = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::DELETE_SECURITY_GROUP)?;
     let id = &group.id;
     if group.name == "default" && !visibility.is_admin {
         let message = "Insufficient rights for removing default security group.";
@@ -255,7 +255,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         return Err(fault(409, "SecurityGroupInUse", format!("Security Group {id} in use.")).into());
     }
 
-    for mut p in all.ports.by(PortsBy::Group(id)).cloned().collect::<Vec<_>>() {
+    for mut p in all.ports.by(PortsBy::Group(id)).map(Owned::for_cloud).collect::<Vec<_>>() {
         p.groups.retain(|g| g != id);
         p.meta.touch(ctx.now);
         all.ports.put(p);
@@ -265,11 +265,11 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let with = rules(all, id).chain(all.rules.by(RulesBy::Remote(id))).map(|r| r.id.clone());
     let with: Vec<String> = with.collect();
     for rule in &with {
-        all.rules.remove(rule);
+        all.rules.remove_for_cloud(rule);
     }
 
-    all.groups.remove(id);
     sharing::forget(all, id);
+    all.groups.delete(group);
     Ok(NoContent::EMPTY)
 }
 
@@ -280,9 +280,7 @@ fn read_rule(
     new: api::NewRule,
 ) -> Result<GroupRule, Fault> {
     let group = find(all, visibility, &new.security_group_id)?;
-    if !visibility.owns(&group.project) {
-        return Err(input::forbidden("create_security_group_rule"));
-    }
+    rule::CREATE_SECURITY_GROUP_RULE.check_on(ctx, &group.target())?;
 
     let rule = rule_match::read(ctx, new.settings)?;
     rule.remote.as_deref().map(|id| find(all, visibility, id)).transpose()?;
@@ -310,7 +308,7 @@ pub fn create_rule(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRule>)
         }
 
         quotas::check(all, &rule.project, "security_group_rule", 1)?;
-        if let Some(mut group) = all.groups.get(&rule.group).cloned() {
+        if let Some(mut group) = all.groups.get(&rule.group).map(Owned::for_cloud) {
             group.meta.touch(ctx.now);
             all.groups.put(group);
         }
@@ -327,11 +325,16 @@ pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> 
     let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
 
-    let rule = find_rule(all, &visibility, ctx.param("id"))?.clone();
-    if let Some(mut group) = all.groups.get(&rule.group).cloned() {
+    let rule = find_rule(all, &visibility, ctx.param("id"))?;
+    let rule = match all.groups.get(&rule.group) {
+        Some(group) => rule.to_change_in(group, ctx, rule::DELETE_SECURITY_GROUP_RULE)?,
+        None => rule.to_change(ctx, rule::DELETE_SECURITY_GROUP_RULE)?,
+    };
+
+    if let Some(mut group) = all.groups.get(&rule.group).map(Owned::for_cloud) {
         group.meta.touch(ctx.now);
         all.groups.put(group);
     }
-    all.rules.remove(&rule.id);
+    all.rules.delete(rule);
     Ok(NoContent::EMPTY)
 }

@@ -91,7 +91,6 @@ pub const SERVICE: Service = Service {
     microversions: None,
     routes: routes::ROUTES,
     absent: routes::ABSENT,
-    rules: policy::RULES,
     jobs: external_dns::jobs,
     finished: external_dns::finished,
 };

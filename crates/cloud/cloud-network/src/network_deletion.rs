@@ -3,31 +3,32 @@
 use crate::input::fault;
 use crate::networks::find;
 use crate::visibility::Visibility;
-use crate::{floating, ports, sharing};
+use crate::{floating, policy as rule, ports, sharing};
 use cloud_api::NoContent;
-use cloud_state::network::{Network, PortsBy, SubnetsBy, Tables};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::network::{PortsBy, SubnetsBy, Tables};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use http_core::Fault;
 
 /// `DELETE /v2.0/networks/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    remove(&mut state.network, &Visibility::of(ctx), ctx.param("id"))?;
+    remove(ctx, &mut state.network, ctx.param("id"))?;
     Ok(NoContent::EMPTY)
 }
 
 /// Removes a network with its subnets, its unused floating addresses, and the ports of DHCP servers.
-pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(), Fault> {
-    let Network { id, project, .. } = find(all, visibility, id)?.clone();
-    let own: Vec<_> = all.ports.by(PortsBy::Network(&id)).filter(|p| p.is_own()).cloned().collect();
+pub fn remove(ctx: &Ctx<'_>, all: &mut Tables, id: &str) -> Result<(), Fault> {
+    let network = find(all, &Visibility::of(ctx), id)?.to_change(ctx, rule::DELETE_NETWORK)?;
+    let own: Vec<_> =
+        all.ports.by(PortsBy::Network(id)).filter(|p| p.is_own()).map(Owned::for_cloud).collect();
     for port in own {
-        match all.floating.get(&port.device).filter(|f| f.holder == port.id).cloned() {
-            Some(f) if floating::router(all, &f).is_none() => floating::remove(all, &f),
-            None if port.owner == "network:dhcp" => ports::remove(all, &port.id),
+        match all.floating.get(&port.device).filter(|f| f.holder == port.id).map(Owned::for_cloud) {
+            Some(f) if floating::router(all, &f).is_none() => floating::remove(all, f),
+            None if port.owner == "network:dhcp" => ports::remove(all, port),
             _ => {}
         }
     }
 
-    let ports: Vec<&str> = all.ports.by(PortsBy::Network(&id)).map(|p| p.id.as_str()).collect();
+    let ports: Vec<&str> = all.ports.by(PortsBy::Network(id)).map(|p| p.id.as_str()).collect();
     if !ports.is_empty() {
         let message = format!(
             "Unable to complete operation on network {id}. There are one or more ports still in use on the network, id for these ports is: {}.",
@@ -36,12 +37,13 @@ pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(),
         return Err(fault(409, "NetworkInUse", message));
     }
 
-    all.subnets.remove_by(SubnetsBy::Network(&id));
-    all.networks.remove(&id);
-    sharing::forget(all, &id);
-    if all.topologies.get(&project).is_some_and(|topology| topology.network == id) {
-        all.topologies.remove(&project);
+    all.subnets.remove_by_for_cloud(SubnetsBy::Network(id));
+
+    sharing::forget(all, id);
+    if all.topologies.get(&network.project).is_some_and(|topology| topology.network == id) {
+        all.topologies.remove(&network.project);
     }
+    all.networks.delete(network);
 
     Ok(())
 }

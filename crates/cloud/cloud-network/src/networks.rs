@@ -4,7 +4,7 @@ use crate::input::{self, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
-use crate::{dependents, dns, groups, qos, quotas, segments, sharing};
+use crate::{dependents, dns, groups, policy as rule, qos, quotas, segments, sharing};
 use cloud_api::network::about::Agent;
 use cloud_api::network::{Create, Resource, Update, networks as api};
 use cloud_api::{Json, Success};
@@ -12,7 +12,7 @@ use cloud_route::Deferred;
 use cloud_state::network::{
     Access, Meta, Network, NetworksBy, ObjectType, PortsBy, QosBy, RbacBy, Subnet, SubnetsBy, Tables,
 };
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -136,7 +136,7 @@ fn set(
         if !external {
             check_no_gateways(all, n)?;
         }
-        all.rbac.remove_by(RbacBy::Object(&n.id, Access::External));
+        all.rbac.remove_by_for_cloud(RbacBy::Object(&n.id, Access::External));
         (n.external, n.is_restricted) = (external, false);
     }
 
@@ -202,7 +202,7 @@ pub fn update(
     body: Deferred<Update<api::NetworkUpdate>>,
 ) -> Shown<api::Network> {
     let visibility = Visibility::of(ctx);
-    let mut n = find(&state.network, &visibility, ctx.param("id"))?.clone();
+    let mut n = find(&state.network, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_NETWORK)?;
     let Update(new) = body.0?;
     check_rights(&visibility, "update_network", &new.settings)?;
     let segment = segments::requested(&visibility, "update_network", &new.provider)?;
@@ -261,7 +261,7 @@ pub fn ip_uses(ctx: &Ctx<'_>, state: &State) -> Listing<api::IpAvailability> {
     // With both versions, or none, all subnets count.
     let versions = ctx.request.query_all("ip_version");
     let version = versions.first().filter(|first| versions.iter().all(|v| v == *first));
-    let visible = crate::policy::allows(ctx, "get_network_ip_availability").then(|| all.networks.iter());
+    let visible = rule::GET_NETWORK_IP_AVAILABILITY.allows(ctx).then(|| all.networks.iter());
     let items = visible.into_iter().flatten().map(|n| {
         let mut item = ip_use(all, n, version.map(String::as_str));
         item["ip_version"] = subnets(all, n).map(|s| if s.is_v6() { 6 } else { 4 }).collect();

@@ -5,7 +5,6 @@
 //! that has confirmed it. So no address has two holders.
 
 use crate::former_addresses;
-use cloud_state::State;
 use cloud_state::balancer::{Placement, PlacementsBy};
 use cloud_state::compute::{Aggregate, AggregatesBy, HostFaultKind};
 use cloud_state::network::{
@@ -13,6 +12,7 @@ use cloud_state::network::{
 };
 use cloud_state::storage::DEFAULT_ZONE;
 use cloud_state::table::Row;
+use cloud_state::{Owned, State};
 use std::collections::BTreeSet;
 
 /// Something that runs on one host, with all its ports.
@@ -52,7 +52,7 @@ trait Appliance {
 
     fn bind_ports(&self, all: &mut Tables) {
         let ports = self.ports(all).into_iter().filter(|p| p.host != self.host());
-        for port in ports.cloned().collect::<Vec<_>>() {
+        for port in ports.map(Owned::for_cloud).collect::<Vec<_>>() {
             all.ports.put(Port { host: self.host().to_owned(), ..port });
         }
     }
@@ -89,7 +89,7 @@ impl Appliance for Placement {
 /// Gives a host to each router that needs one. Those of `failed` do.
 pub fn schedule_routers(all: &mut Tables, failed: Option<&str>) {
     let is_idle = |r: &&Router| Some(r.host()) == failed || !r.fits(all, &r.host);
-    for router in all.routers.iter().filter(is_idle).cloned().collect::<Vec<_>>() {
+    for router in all.routers.iter().filter(is_idle).map(Owned::for_cloud).collect::<Vec<_>>() {
         let host = router.choose(all, |host| all.routers.totals(RoutersBy::Host(host)).count);
         place_router(all, router, host);
     }
@@ -119,7 +119,9 @@ pub fn handle_withdrawals(state: &mut State, host: &str, numbers: &BTreeSet<u32>
     let all = &state.network;
     let confirmed =
         all.withdrawn_routers.iter().filter(|row| row.host == host && numbers.contains(&row.number));
-    for router in confirmed.filter_map(|row| all.routers.get(&row.router)).cloned().collect::<Vec<_>>() {
+    for router in
+        confirmed.filter_map(|row| all.routers.get(&row.router)).map(Owned::for_cloud).collect::<Vec<_>>()
+    {
         let cost =
             |to: &str| (is_avoided(state, to), state.network.routers.totals(RoutersBy::Host(to)).count);
         let next = router.choose(&state.network, cost);

@@ -1,106 +1,101 @@
 //! The rules of the network service. A list shows what its caller owns, or may share (`visibility`).
 
-use cloud_state::Ctx;
-use cloud_state::rights::Grant::{self, Admin, InProject, SystemReader, Token};
-use cloud_state::rights::{self, Rule, Target};
+use crate::input::forbidden;
+use cloud_state::rights::Grant::{self, Admin, InParentProject, InProject, SystemReader};
+use cloud_state::rights::{ADMIN, ANYBODY, OWNER};
 
-const ADMIN: &[Grant] = &[Admin];
 const READER: &[Grant] = &[Admin, SystemReader];
-const OWNER: &[Grant] = &[Admin, InProject];
-const ANYBODY: &[Grant] = &[Token];
+/// The owner of a network may delete any port in it, and that of a security group any of its rules.
+const OWNER_OR_PARENTS: &[Grant] = &[Admin, InProject, InParentProject];
 
-pub const RULES: &[Rule] = &[
-    ("get_resources", ANYBODY),
-    ("get_extension", ANYBODY),
-    ("get_agents", ANYBODY),
-    ("get_agent", READER),
-    ("get_availability_zone", ANYBODY),
-    ("get_service_provider", ANYBODY),
-    ("get_network_ip_availabilities", ANYBODY),
-    ("get_network_ip_availability", READER),
-    ("get_port_binding", ADMIN),
-    ("get_network", ANYBODY),
-    ("create_network", OWNER),
-    ("update_network", OWNER),
-    ("delete_network", OWNER),
-    ("get_subnet", ANYBODY),
-    ("create_subnet", OWNER),
-    ("update_subnet", OWNER),
-    ("delete_subnet", OWNER),
-    ("get_subnetpool", ANYBODY),
-    ("create_subnetpool", OWNER),
-    ("update_subnetpool", OWNER),
-    ("delete_subnetpool", OWNER),
-    ("get_address_scope", ANYBODY),
-    ("create_address_scope", OWNER),
-    ("update_address_scope", OWNER),
-    ("delete_address_scope", OWNER),
-    ("get_port", ANYBODY),
-    ("create_port", OWNER),
-    ("update_port", OWNER),
-    ("delete_port", OWNER),
-    ("get_security_group", ANYBODY),
-    ("create_security_group", OWNER),
-    ("update_security_group", OWNER),
-    ("delete_security_group", OWNER),
-    ("get_security_group_rule", ANYBODY),
-    ("create_security_group_rule", OWNER),
-    ("delete_security_group_rule", OWNER),
-    ("get_router", ANYBODY),
-    ("create_router", OWNER),
-    ("update_router", OWNER),
-    ("delete_router", OWNER),
-    ("get_floatingip", ANYBODY),
-    ("create_floatingip", OWNER),
-    ("update_floatingip", OWNER),
-    ("delete_floatingip", OWNER),
-    ("add_router_interface", OWNER),
-    ("remove_router_interface", OWNER),
-    ("add_extraroutes", OWNER),
-    ("remove_extraroutes", OWNER),
-    ("get_quotas", READER),
-    ("get_quota", &[Admin, SystemReader, InProject]),
-    ("update_quota", ADMIN),
-    ("delete_quota", ADMIN),
-    ("get_tags", ANYBODY),
-    ("update_tags", OWNER),
-    ("delete_tags", OWNER),
-    ("get_rbac_policy", ANYBODY),
-    ("create_rbac_policy", OWNER),
-    ("update_rbac_policy", OWNER),
-    ("delete_rbac_policy", OWNER),
-    ("get_policy", ANYBODY),
-    ("create_policy", ADMIN),
-    ("update_policy", ADMIN),
-    ("delete_policy", ADMIN),
-    ("get_policy_bandwidth_limit_rule", ANYBODY),
-    ("create_policy_bandwidth_limit_rule", ADMIN),
-    ("update_policy_bandwidth_limit_rule", ADMIN),
-    ("delete_policy_bandwidth_limit_rule", ADMIN),
-    ("get_rule_type", ANYBODY),
-    ("get_floatingip_port_forwarding", ANYBODY),
-    ("create_floatingip_port_forwarding", OWNER),
-    ("update_floatingip_port_forwarding", OWNER),
-    ("delete_floatingip_port_forwarding", OWNER),
-    ("get_trunk", ANYBODY),
-    ("create_trunk", OWNER),
-    ("update_trunk", OWNER),
-    ("delete_trunk", OWNER),
-    ("get_subports", ANYBODY),
-    ("add_subports", OWNER),
-    ("remove_subports", OWNER),
-    ("get_network_segment_range", READER),
-    ("create_network_segment_range", ADMIN),
-    ("update_network_segment_range", ADMIN),
-    ("delete_network_segment_range", ADMIN),
-    ("get_default_security_group_rule", ANYBODY),
-    ("create_default_security_group_rule", ADMIN),
-    ("delete_default_security_group_rule", ADMIN),
-    ("get_auto_allocated_topology", OWNER),
-    ("delete_auto_allocated_topology", OWNER),
-];
-
-/// True if the caller passes a rule that is about no project.
-pub fn allows(ctx: &Ctx<'_>, rule: &str) -> bool {
-    rights::allows(RULES, rule, ctx.caller(), &Target::default())
+cloud_state::rules! {
+    forbidden;
+    GET_RESOURCES = "get_resources", ANYBODY;
+    GET_EXTENSION = "get_extension", ANYBODY;
+    GET_AGENTS = "get_agents", ANYBODY;
+    GET_AGENT = "get_agent", READER;
+    GET_AVAILABILITY_ZONE = "get_availability_zone", ANYBODY;
+    GET_SERVICE_PROVIDER = "get_service_provider", ANYBODY;
+    GET_NETWORK_IP_AVAILABILITIES = "get_network_ip_availabilities", ANYBODY;
+    GET_NETWORK_IP_AVAILABILITY = "get_network_ip_availability", READER;
+    GET_PORT_BINDING = "get_port_binding", ADMIN;
+    GET_NETWORK = "get_network", ANYBODY;
+    CREATE_NETWORK = "create_network", OWNER;
+    UPDATE_NETWORK = "update_network", OWNER;
+    DELETE_NETWORK = "delete_network", OWNER;
+    GET_SUBNET = "get_subnet", ANYBODY;
+    CREATE_SUBNET = "create_subnet", OWNER;
+    UPDATE_SUBNET = "update_subnet", OWNER;
+    DELETE_SUBNET = "delete_subnet", OWNER;
+    GET_SUBNETPOOL = "get_subnetpool", ANYBODY;
+    CREATE_SUBNETPOOL = "create_subnetpool", OWNER;
+    UPDATE_SUBNETPOOL = "update_subnetpool", OWNER;
+    DELETE_SUBNETPOOL = "delete_subnetpool", OWNER;
+    GET_ADDRESS_SCOPE = "get_address_scope", ANYBODY;
+    CREATE_ADDRESS_SCOPE = "create_address_scope", OWNER;
+    UPDATE_ADDRESS_SCOPE = "update_address_scope", OWNER;
+    DELETE_ADDRESS_SCOPE = "delete_address_scope", OWNER;
+    GET_PORT = "get_port", ANYBODY;
+    CREATE_PORT = "create_port", OWNER;
+    UPDATE_PORT = "update_port", OWNER;
+    DELETE_PORT = "delete_port", OWNER_OR_PARENTS;
+    GET_SECURITY_GROUP = "get_security_group", ANYBODY;
+    CREATE_SECURITY_GROUP = "create_security_group", OWNER;
+    UPDATE_SECURITY_GROUP = "update_security_group", OWNER;
+    DELETE_SECURITY_GROUP = "delete_security_group", OWNER;
+    GET_SECURITY_GROUP_RULE = "get_security_group_rule", ANYBODY;
+    CREATE_SECURITY_GROUP_RULE = "create_security_group_rule", OWNER;
+    DELETE_SECURITY_GROUP_RULE = "delete_security_group_rule", OWNER_OR_PARENTS;
+    GET_ROUTER = "get_router", ANYBODY;
+    CREATE_ROUTER = "create_router", OWNER;
+    UPDATE_ROUTER = "update_router", OWNER;
+    DELETE_ROUTER = "delete_router", OWNER;
+    GET_FLOATINGIP = "get_floatingip", ANYBODY;
+    CREATE_FLOATINGIP = "create_floatingip", OWNER;
+    UPDATE_FLOATINGIP = "update_floatingip", OWNER;
+    DELETE_FLOATINGIP = "delete_floatingip", OWNER;
+    ADD_ROUTER_INTERFACE = "add_router_interface", OWNER;
+    REMOVE_ROUTER_INTERFACE = "remove_router_interface", OWNER;
+    ADD_EXTRAROUTES = "add_extraroutes", OWNER;
+    REMOVE_EXTRAROUTES = "remove_extraroutes", OWNER;
+    GET_QUOTAS = "get_quotas", READER;
+    GET_QUOTA = "get_quota", &[Admin, SystemReader, InProject];
+    UPDATE_QUOTA = "update_quota", ADMIN;
+    DELETE_QUOTA = "delete_quota", ADMIN;
+    GET_TAGS = "get_tags", ANYBODY;
+    UPDATE_TAGS = "update_tags", OWNER;
+    DELETE_TAGS = "delete_tags", OWNER;
+    GET_RBAC_POLICY = "get_rbac_policy", ANYBODY;
+    CREATE_RBAC_POLICY = "create_rbac_policy", OWNER;
+    UPDATE_RBAC_POLICY = "update_rbac_policy", OWNER;
+    DELETE_RBAC_POLICY = "delete_rbac_policy", OWNER;
+    GET_POLICY = "get_policy", ANYBODY;
+    CREATE_POLICY = "create_policy", ADMIN;
+    UPDATE_POLICY = "update_policy", ADMIN;
+    DELETE_POLICY = "delete_policy", ADMIN;
+    GET_POLICY_BANDWIDTH_LIMIT_RULE = "get_policy_bandwidth_limit_rule", ANYBODY;
+    CREATE_POLICY_BANDWIDTH_LIMIT_RULE = "create_policy_bandwidth_limit_rule", ADMIN;
+    UPDATE_POLICY_BANDWIDTH_LIMIT_RULE = "update_policy_bandwidth_limit_rule", ADMIN;
+    DELETE_POLICY_BANDWIDTH_LIMIT_RULE = "delete_policy_bandwidth_limit_rule", ADMIN;
+    GET_RULE_TYPE = "get_rule_type", ANYBODY;
+    GET_FLOATINGIP_PORT_FORWARDING = "get_floatingip_port_forwarding", ANYBODY;
+    CREATE_FLOATINGIP_PORT_FORWARDING = "create_floatingip_port_forwarding", OWNER;
+    UPDATE_FLOATINGIP_PORT_FORWARDING = "update_floatingip_port_forwarding", OWNER;
+    DELETE_FLOATINGIP_PORT_FORWARDING = "delete_floatingip_port_forwarding", OWNER;
+    GET_TRUNK = "get_trunk", ANYBODY;
+    CREATE_TRUNK = "create_trunk", OWNER;
+    UPDATE_TRUNK = "update_trunk", OWNER;
+    DELETE_TRUNK = "delete_trunk", OWNER;
+    GET_SUBPORTS = "get_subports", ANYBODY;
+    ADD_SUBPORTS = "add_subports", OWNER;
+    REMOVE_SUBPORTS = "remove_subports", OWNER;
+    GET_NETWORK_SEGMENT_RANGE = "get_network_segment_range", READER;
+    CREATE_NETWORK_SEGMENT_RANGE = "create_network_segment_range", ADMIN;
+    UPDATE_NETWORK_SEGMENT_RANGE = "update_network_segment_range", ADMIN;
+    DELETE_NETWORK_SEGMENT_RANGE = "delete_network_segment_range", ADMIN;
+    GET_DEFAULT_SECURITY_GROUP_RULE = "get_default_security_group_rule", ANYBODY;
+    CREATE_DEFAULT_SECURITY_GROUP_RULE = "create_default_security_group_rule", ADMIN;
+    DELETE_DEFAULT_SECURITY_GROUP_RULE = "delete_default_security_group_rule", ADMIN;
+    GET_AUTO_ALLOCATED_TOPOLOGY = "get_auto_allocated_topology", OWNER;
+    DELETE_AUTO_ALLOCATED_TOPOLOGY = "delete_auto_allocated_topology", OWNER;
 }

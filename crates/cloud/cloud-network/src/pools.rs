@@ -5,13 +5,13 @@ use crate::input::{self, bad, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
-use crate::{quotas, sharing};
+use crate::{policy as rule, quotas, sharing};
 use cloud_api::network::pools::{self as api, Length};
 use cloud_api::network::{Create, Resource, Update};
 use cloud_api::{Json, NoContent, Success};
 use cloud_route::Deferred;
 use cloud_state::network::{Meta, ObjectType, Pool, PoolsBy, Scope, Subnet, SubnetsBy, Tables};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::Fault;
 use ipnet::IpNet;
 
@@ -205,7 +205,7 @@ pub fn update(
 ) -> Shown<api::SubnetPool> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
-    let mut p = find(all, &visibility, ctx.param("id"))?.clone();
+    let mut p = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_SUBNETPOOL)?;
     let Update(new) = body.0?;
     visibility.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
     set(all, &visibility, &mut p, new)?;
@@ -219,14 +219,15 @@ pub fn update(
 /// `DELETE /v2.0/subnetpools/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let id = find(all, &Visibility::of(ctx), ctx.param("id"))?.id.clone();
-    if all.subnets.by(SubnetsBy::Pool(&id)).next().is_some() {
+    let id = ctx.param("id");
+    let pool = find(all, &Visibility::of(ctx), id)?.to_change(ctx, rule::DELETE_SUBNETPOOL)?;
+    if all.subnets.by(SubnetsBy::Pool(id)).next().is_some() {
         let message = format!("Unable to delete subnet pool: Subnet pool has existing allocations: {id}.");
         return Err(fault(400, "SubnetPoolDeleteError", message).into());
     }
 
-    all.pools.remove(&id);
-    sharing::forget(all, &id);
+    all.pools.delete(pool);
+    sharing::forget(all, id);
     Ok(NoContent::EMPTY)
 }
 
@@ -356,7 +357,8 @@ pub fn update_scope(
 ) -> Shown<api::AddressScope> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
-    let mut scope = find_scope(all, &visibility, ctx.param("id"))?.clone();
+    let mut scope =
+        find_scope(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_ADDRESS_SCOPE)?;
     let Update(new) = body.0?;
     visibility.only_admin("update_address_scope", &[("shared", new.shared == Some(true))])?;
     scope.name = new.name.unwrap_or(scope.name);
@@ -375,15 +377,16 @@ pub fn update_scope(
 /// `DELETE /v2.0/address-scopes/{id}`.
 pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let id = find_scope(all, &Visibility::of(ctx), ctx.param("id"))?.id.clone();
-    if all.pools.by(PoolsBy::Scope(&id)).next().is_some() {
+    let id = ctx.param("id");
+    let scope = find_scope(all, &Visibility::of(ctx), id)?.to_change(ctx, rule::DELETE_ADDRESS_SCOPE)?;
+    if all.pools.by(PoolsBy::Scope(id)).next().is_some() {
         let message = format!(
             "Unable to complete operation on address scope {id}. There are one or more subnet pools in use on the address scope."
         );
         return Err(fault(409, "AddressScopeInUse", message).into());
     }
 
-    all.scopes.remove(&id);
-    sharing::forget(all, &id);
+    all.scopes.delete(scope);
+    sharing::forget(all, id);
     Ok(NoContent::EMPTY)
 }

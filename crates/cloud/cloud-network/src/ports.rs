@@ -5,7 +5,9 @@ use crate::input::{self, cleared, fault, forbidden, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::{Visibility, only};
-use crate::{dependents, dhcp_options, dns, groups, networks, port_attributes, qos, quotas, subports};
+use crate::{
+    dependents, dhcp_options, dns, groups, networks, policy as rule, port_attributes, qos, quotas, subports,
+};
 use cloud_api::network::ports::{self as api, Status};
 use cloud_api::network::trunks::TrunkDetails;
 use cloud_api::network::{Create, Resource, Update};
@@ -14,7 +16,7 @@ use cloud_route::Deferred;
 use cloud_state::network::{
     Fixed, FloatingBy, ForwardingsBy, INTERFACE, Meta, Pair, Port, PortsBy, Subnet, SubnetsBy, Tables,
 };
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use core::net::IpAddr;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -23,12 +25,6 @@ use serde_json::Map;
 pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Port, Fault> {
     let found = all.ports.get(id).filter(|p| visibility.port(all, p));
     found.ok_or_else(|| fault(404, "PortNotFound", format!("Port {id} could not be found.")))
-}
-
-/// A port that the caller may change. The owner of a network sees other projects' ports, too.
-pub fn find_own<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Port, Fault> {
-    let port = find(all, visibility, id)?;
-    if visibility.owns(&port.project) { Ok(port) } else { Err(input::forbidden("update_port")) }
 }
 
 /// Connected, as far as its host has said.
@@ -551,8 +547,8 @@ fn create_one(
 
     let all = &mut state.network;
     let project = input::project(ctx, &owner)?;
-    let network = networks::find(all, visibility, &network_id)?.clone();
-    if !visibility.owns(&network.project) && !visibility.shares(all, &network) {
+    let network = networks::find(all, visibility, &network_id)?;
+    if !visibility.owns(&network.project) && !visibility.shares(all, network) {
         return Err(forbidden("create_port"));
     }
 
@@ -571,7 +567,7 @@ fn create_one(
     }
 
     check_ip_requests(all, visibility, &p, ip_requests.iter().flatten())?;
-    let to = IpOwner { network: &network.id, owner: &p.owner, mac: &p.mac, has: &[] };
+    let to = IpOwner { network: &network_id, owner: &p.owner, mac: &p.mac, has: &[] };
     p.ips = allocate(ctx, all, to, ip_requests.as_deref())?;
 
     let value = json(all, visibility, &p);
@@ -591,7 +587,7 @@ pub fn update(
     body: Deferred<Update<api::PortSettings>>,
 ) -> Shown<api::Port> {
     let visibility = Visibility::of(ctx);
-    let mut p = find_own(&state.network, &visibility, ctx.param("id"))?.clone();
+    let mut p = find(&state.network, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_PORT)?;
     let Update(mut settings) = body.0?;
     check_request(state, &visibility, &settings)?;
     port_attributes::apply(state, &p, &settings)?;
@@ -627,7 +623,7 @@ fn drop_lost_targets(all: &mut Tables, port: &str) {
     let has = |a: IpAddr| all.ports.get(port).is_some_and(|p| p.ips.iter().any(|f| f.address == a));
     let lost =
         all.floating.by(FloatingBy::Port(port)).filter(|f| f.target.as_ref().is_some_and(|t| !has(t.fixed)));
-    let lost: Vec<_> = lost.cloned().collect();
+    let lost: Vec<_> = lost.map(Owned::for_cloud).collect();
     let forwardings =
         all.forwardings.by(ForwardingsBy::Port(port)).filter(|f| !has((*f.internal.ip()).into()));
     for id in forwardings.map(|f| f.id.clone()).collect::<Vec<_>>() {
@@ -641,18 +637,30 @@ fn drop_lost_targets(all: &mut Tables, port: &str) {
 }
 
 /// Removes a port, with all that leads to it.
-pub fn remove(all: &mut Tables, id: &str) {
-    subports::dissolve(all, id);
-    all.ports.remove(id);
-    all.port_attributes.remove(id);
-    drop_lost_targets(all, id);
+pub fn remove(all: &mut Tables, port: Port) {
+    let id = port.id.clone();
+    subports::dissolve(all, &id);
+    all.ports.delete(port);
+    all.port_attributes.remove(&id);
+    drop_lost_targets(all, &id);
+}
+
+/// The same for a port that goes with something else.
+pub fn remove_for_cloud(all: &mut Tables, id: &str) {
+    if let Some(port) = all.ports.get(id).map(Owned::for_cloud) {
+        remove(all, port);
+    }
 }
 
 /// `DELETE /v2.0/ports/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let p = find(all, &Visibility::of(ctx), ctx.param("id"))?;
-    check_no_trunk(p)?;
+    let p = match all.networks.get(&p.network) {
+        Some(network) => p.to_change_in(network, ctx, rule::DELETE_PORT)?,
+        None => p.to_change(ctx, rule::DELETE_PORT)?,
+    };
+    check_no_trunk(&p)?;
 
     let id = p.id.clone();
     let is_needed = match &*p.owner {
@@ -668,6 +676,6 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     }
 
     crate::balancer_ports::check_change(state, &id, None)?;
-    remove(&mut state.network, &id);
+    remove(&mut state.network, p);
     Ok(NoContent::EMPTY)
 }

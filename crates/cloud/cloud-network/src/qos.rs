@@ -2,6 +2,7 @@
 
 use crate::input::{self, fault};
 use crate::lists;
+use crate::policy as rule;
 use crate::sharing;
 use crate::visibility::Visibility;
 use cloud_api::network::qos as api;
@@ -10,7 +11,7 @@ use cloud_api::{Created, Json, NoContent, Success};
 use cloud_state::network::{
     BandwidthRule, Meta, NetworksBy, ObjectType, Port, PortsBy, QosBy, QosPolicy, Tables,
 };
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, State, ToChange};
 use hostnet_core::plan::Limit;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -150,24 +151,25 @@ pub fn update(
     state: &mut State,
     body: api::UpdatePolicy,
 ) -> Result<Success<One<api::Policy>>, Halt> {
-    let mut policy = named(ctx, state)?.clone();
+    let mut policy = named(ctx, state)?.to_change(ctx, rule::UPDATE_POLICY)?;
     policy.meta.touch(ctx.now);
     Ok(Success::new(store(ctx, &mut state.network, policy, body.policy)?))
 }
 
 /// `DELETE /v2.0/qos/policies/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let id = named(ctx, state)?.id.clone();
+    let policy = named(ctx, state)?.to_change(ctx, rule::DELETE_POLICY)?;
+    let id = ctx.param("id");
     let all = &mut state.network;
-    let network = all.networks.by(NetworksBy::Qos(&id)).next().map(|n| format!("network {}", n.id));
+    let network = all.networks.by(NetworksBy::Qos(id)).next().map(|n| format!("network {}", n.id));
     if let Some(user) =
-        network.or_else(|| all.ports.by(PortsBy::Qos(&id)).next().map(|p| format!("port {}", p.id)))
+        network.or_else(|| all.ports.by(PortsBy::Qos(id)).next().map(|p| format!("port {}", p.id)))
     {
         return Err(fault(409, "QosPolicyInUse", format!("QoS Policy {id} is used by {user}.")).into());
     }
 
-    sharing::forget(all, &id);
-    all.qos.remove(&id);
+    sharing::forget(all, id);
+    all.qos.delete(policy);
     Ok(NoContent::EMPTY)
 }
 
@@ -225,7 +227,7 @@ pub fn create_rule(
     state: &mut State,
     body: api::SetRule,
 ) -> Result<Created<One<api::Rule>>, Halt> {
-    let policy = named(ctx, state)?.clone();
+    let policy = named(ctx, state)?.to_change(ctx, rule::CREATE_POLICY_BANDWIDTH_LIMIT_RULE)?;
     let new = body.bandwidth_limit_rule;
     input::required("max_kbps", new.max_kbps)?;
     let rule = BandwidthRule { id: ctx.new_uuid(), ingress: false, kbps: 0, burst_kbits: 0 };
@@ -238,14 +240,14 @@ pub fn update_rule(
     state: &mut State,
     body: api::SetRule,
 ) -> Result<Success<One<api::Rule>>, Halt> {
-    let mut policy = named(ctx, state)?.clone();
+    let mut policy = named(ctx, state)?.to_change(ctx, rule::UPDATE_POLICY_BANDWIDTH_LIMIT_RULE)?;
     let rule = policy.rules.remove(rule_index(ctx, &policy)?);
     Ok(Success::new(store_rule(ctx, &mut state.network, policy, rule, &body.bandwidth_limit_rule)?))
 }
 
 /// `DELETE /v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}`.
 pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let mut policy = named(ctx, state)?.clone();
+    let mut policy = named(ctx, state)?.to_change(ctx, rule::DELETE_POLICY_BANDWIDTH_LIMIT_RULE)?;
     policy.rules.remove(rule_index(ctx, &policy)?);
     policy.meta.touch(ctx.now);
     state.network.qos.put(policy);

@@ -5,6 +5,7 @@
 
 use crate::input::{self, fault, forbidden, invalid};
 use crate::lists;
+use crate::policy as rule;
 use crate::quotas;
 use crate::sharing::{check_unused, is_stored, owner};
 use crate::visibility::Visibility;
@@ -12,8 +13,9 @@ use cloud_api::network::rbac as api;
 use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
 use cloud_state::network::{ALL_PROJECTS, Access, NetworksBy, ObjectType, QosBy, RbacBy, RbacPolicy, Tables};
+use cloud_state::rights::Rule;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State, uuid_of};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange, uuid_of};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -73,7 +75,7 @@ fn set_open(ctx: &Ctx<'_>, all: &mut Tables, p: &RbacPolicy, is_open: bool) {
 
     macro_rules! edit {
         ($table:ident, |$row:ident| $edit:expr) => {
-            if let Some(mut $row) = all.$table.get(&p.object).cloned() {
+            if let Some(mut $row) = all.$table.get(&p.object).map(Owned::for_cloud) {
                 $edit;
                 all.$table.put($row);
             }
@@ -101,14 +103,15 @@ fn set_open(ctx: &Ctx<'_>, all: &mut Tables, p: &RbacPolicy, is_open: bool) {
 fn replace(
     ctx: &Ctx<'_>,
     state: &mut State,
-    old: Option<&RbacPolicy>,
-    new: Option<&RbacPolicy>,
+    mut old: Option<RbacPolicy>,
+    mut new: Option<RbacPolicy>,
 ) -> Result<(), Fault> {
     state.check_level(CloudLevel::V2, "RBAC policies")?;
-    let (all, Some(policy)) = (&mut state.network, old.or(new)) else { return Ok(()) };
-    let mut open = is_open(all, policy);
-    if let Some(old) = old {
-        all.rbac.remove(&old.id);
+    let all = &mut state.network;
+    let Some(policy) = old.as_mut().or(new.as_mut()).map(Owned::duplicate) else { return Ok(()) };
+    let mut open = is_open(all, &policy);
+    if let Some(old) = &mut old {
+        all.rbac.delete(old.duplicate());
         open &= old.target != ALL_PROJECTS;
     }
 
@@ -126,11 +129,11 @@ fn replace(
             ));
         }
 
-        all.rbac.put(new.clone());
+        all.rbac.put(new);
         open |= is_for_all;
     }
 
-    set_open(ctx, all, policy, open);
+    set_open(ctx, all, &policy, open);
     let Some(old) = old.filter(|_| !open) else { return Ok(()) };
     check_unused(all, old.object_type, &old.object, old.access, &old.target)?;
     match all.networks.get(&old.object).filter(|n| old.access == Access::External && !n.external) {
@@ -162,13 +165,16 @@ fn json(p: &RbacPolicy) -> Json {
     .json()
 }
 
-fn find(ctx: &Ctx<'_>, all: &Tables) -> Result<RbacPolicy, Fault> {
+fn find(ctx: &Ctx<'_>, all: &Tables, rule: Rule) -> Result<RbacPolicy, Fault> {
     let visibility = Visibility::of(ctx);
     let id = ctx.param("id");
-    let stored = all.rbac.get(id).filter(|p| visibility.owns(&p.project)).cloned();
-    stored.or_else(|| derived(all, &visibility).into_iter().find(|p| p.id == id)).ok_or_else(|| {
-        fault(404, "RbacPolicyNotFound", format!("RBAC policy of type unknown with ID {id} not found"))
-    })
+    if let Some(stored) = all.rbac.get(id).filter(|p| visibility.owns(&p.project)) {
+        return stored.to_change(ctx, rule);
+    }
+
+    let missing =
+        || fault(404, "RbacPolicyNotFound", format!("RBAC policy of type unknown with ID {id} not found"));
+    derived(all, &visibility).iter().find(|p| p.id == id).ok_or_else(missing)?.to_change(ctx, rule)
 }
 
 /// `GET /v2.0/rbac-policies`.
@@ -184,7 +190,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::RbacPolicy
 
 /// `GET /v2.0/rbac-policies/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<One<api::RbacPolicy>>, Halt> {
-    lists::show(ctx, json(&find(ctx, &state.network)?))
+    lists::show(ctx, json(&find(ctx, &state.network, rule::GET_RBAC_POLICY)?))
 }
 
 /// `POST /v2.0/rbac-policies`.
@@ -216,8 +222,9 @@ pub fn create(
     let object = new.object_id;
     let target = new.target_tenant;
     let policy = RbacPolicy { id, project, object_type, object, access, target };
-    replace(ctx, state, None, Some(&policy))?;
-    Ok(Created::new(json(&policy)))
+    let rendered = json(&policy);
+    replace(ctx, state, None, Some(policy))?;
+    Ok(Created::new(rendered))
 }
 
 /// `PUT /v2.0/rbac-policies/{id}`.
@@ -226,17 +233,18 @@ pub fn update(
     state: &mut State,
     body: api::UpdateRbacPolicy,
 ) -> Result<Success<One<api::RbacPolicy>>, Halt> {
-    let old = find(ctx, &state.network)?;
-    let new = RbacPolicy { target: body.rbac_policy.target_tenant, ..old.clone() };
+    let mut old = find(ctx, &state.network, rule::UPDATE_RBAC_POLICY)?;
+    let new = RbacPolicy { target: body.rbac_policy.target_tenant, ..old.duplicate() };
+    let rendered = json(&new);
     if new.target != old.target {
-        replace(ctx, state, Some(&old), Some(&new))?;
+        replace(ctx, state, Some(old), Some(new))?;
     }
-    Ok(Success::new(json(&new)))
+    Ok(Success::new(rendered))
 }
 
 /// `DELETE /v2.0/rbac-policies/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let policy = find(ctx, &state.network)?;
-    replace(ctx, state, Some(&policy), None)?;
+    let policy = find(ctx, &state.network, rule::DELETE_RBAC_POLICY)?;
+    replace(ctx, state, Some(policy), None)?;
     Ok(NoContent::EMPTY)
 }

@@ -7,7 +7,7 @@ use crate::lists::{self, Listing, Shown};
 use crate::ports::{self, IpOwner, IpRequest, allocate};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
-use crate::{networks, quotas, subnets};
+use crate::{networks, policy as rule, quotas, subnets};
 use cloud_api::network::ports::Status;
 use cloud_api::network::{Create, Resource, Update, routers as api};
 use cloud_api::{Json, NoContent, Success};
@@ -15,7 +15,8 @@ use cloud_route::Deferred;
 use cloud_state::network::{
     Gateway, INTERFACE, Meta, Port, PortsBy, Router, RoutersBy, StaticRoute, Subnet, Tables,
 };
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::rights::Rule;
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use http_core::Fault;
 
 pub const GATEWAY: &str = "network:router_gateway";
@@ -81,7 +82,7 @@ fn drop_gateway(all: &mut Tables, r: &mut Router) -> Result<(), Fault> {
         return Err(fault(409, "RouterExternalGatewayInUseByFloatingIp", message));
     }
 
-    ports::remove(all, &g.port);
+    ports::remove_for_cloud(all, &g.port);
     r.gateway = None;
     Ok(())
 }
@@ -104,15 +105,15 @@ fn set_gateway(
 
     let chosen = [("external_fixed_ips", external_fixed_ips.is_some()), ("enable_snat", snat.is_some())];
     visibility.only_admin("update_router:external_gateway_info", &chosen)?;
-    let network = networks::find(all, visibility, &network_id)?.clone();
-    if !visibility.has_as_external(all, &network) {
-        return Err(bad_of("router", format!("Network {} is not an external network", network.id)));
+    let network = networks::find(all, visibility, &network_id)?;
+    if !visibility.has_as_external(all, network) {
+        return Err(bad_of("router", format!("Network {} is not an external network", network_id)));
     }
 
     let ip_requests = ports::parse_ip_requests(external_fixed_ips)?.filter(|w| !w.is_empty());
-    let same = r.gateway.clone().filter(|g| g.network == network.id);
+    let same = r.gateway.clone().filter(|g| g.network == network_id);
     let mut port = match &same {
-        Some(g) => all.ports.get(&g.port).cloned(),
+        Some(g) => all.ports.get(&g.port).map(Owned::for_cloud),
         None => None,
     };
     if port.is_none() {
@@ -120,9 +121,9 @@ fn set_gateway(
     }
 
     let is_new = port.is_none();
-    let port = port.get_or_insert_with(|| ports::new(ctx, all, "", &network.id, GATEWAY, &r.id));
+    let port = port.get_or_insert_with(|| ports::new(ctx, all, "", &network_id, GATEWAY, &r.id));
     if is_new || ip_requests.is_some() {
-        let to = IpOwner { network: &network.id, owner: GATEWAY, mac: &port.mac, has: &port.ips };
+        let to = IpOwner { network: &network_id, owner: GATEWAY, mac: &port.mac, has: &port.ips };
         port.ips = allocate(ctx, all, to, ip_requests.as_deref())?;
         port.host.clone_from(&r.host);
     }
@@ -135,8 +136,8 @@ fn set_gateway(
     }
 
     let snat = snat.or(same.map(|g| g.snat)).unwrap_or(true);
-    r.gateway = Some(Gateway { network: network.id, port: port.id.clone(), snat });
-    all.ports.put(port.clone());
+    r.gateway = Some(Gateway { network: network_id, port: port.id.clone(), snat });
+    all.ports.put(port.duplicate());
     Ok(())
 }
 
@@ -171,9 +172,9 @@ fn set(
 fn keep(ctx: &Ctx<'_>, all: &mut Tables, mut r: Router) -> Router {
     r.meta.touch(ctx.now);
     let id = r.id.clone();
-    all.routers.put(r.clone());
+    all.routers.put(r.duplicate());
     crate::placement::schedule_routers(all, None);
-    all.routers.get(&id).cloned().unwrap_or(r)
+    all.routers.get(&id).map(Owned::for_cloud).unwrap_or(r)
 }
 
 pub fn create_one(
@@ -220,7 +221,7 @@ pub fn update(
 ) -> Shown<api::Router> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
-    let mut r = find(all, &visibility, ctx.param("id"))?.clone();
+    let mut r = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_ROUTER)?;
     let Update(new) = body.0?;
     let before = all.clone();
     set(ctx, all, &visibility, &mut r, new)?;
@@ -232,12 +233,12 @@ pub fn update(
 
 /// `DELETE /v2.0/routers/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    remove(&mut state.network, &Visibility::of(ctx), ctx.param("id"))?;
+    remove(ctx, &mut state.network, ctx.param("id"))?;
     Ok(NoContent::EMPTY)
 }
 
-pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(), Fault> {
-    let mut r = find(all, visibility, id)?.clone();
+pub fn remove(ctx: &Ctx<'_>, all: &mut Tables, id: &str) -> Result<(), Fault> {
+    let mut r = find(all, &Visibility::of(ctx), id)?.to_change(ctx, rule::DELETE_ROUTER)?;
     let ports: Vec<&str> = interfaces(all, &r.id).map(|p| p.id.as_str()).collect();
     if !ports.is_empty() {
         let message = format!("Router {} has ports still attached: {}", r.id, ports.join(", "));
@@ -245,8 +246,8 @@ pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(),
     }
 
     drop_gateway(all, &mut r)?;
-    all.routers.remove(&r.id);
     all.withdrawn_routers.remove(&r.id);
+    all.routers.delete(r);
     Ok(())
 }
 
@@ -295,14 +296,14 @@ pub fn attach(
     id: &str,
     named: &api::InterfaceRequest,
 ) -> Result<api::Interface, Fault> {
-    let r = find(all, visibility, id)?.clone();
+    let r = find(all, visibility, id)?.to_change(ctx, rule::ADD_ROUTER_INTERFACE)?;
     let port = match (named.subnet_id.as_deref(), named.port_id.as_deref()) {
         (Some(_), Some(_)) => {
             return Err(bad_of("router", "Cannot specify both subnet-id and port-id"));
         }
         (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified")),
         (None, Some(id)) => {
-            let mut p = ports::find_own(all, visibility, id)?.clone();
+            let mut p = ports::find(all, visibility, id)?.to_change(ctx, rule::UPDATE_PORT)?;
             if !p.device.is_empty() {
                 let message = format!(
                     "Unable to complete operation on port {} for network {}. Port already has an attached device {}.",
@@ -329,7 +330,7 @@ pub fn attach(
             p
         }
         (Some(id), None) => {
-            let s = subnets::find(all, visibility, id)?.clone();
+            let s = subnets::find(all, visibility, id)?;
 
             // The interface takes the gateway's address, so sharing a network with everybody is not enough.
             let is_invited = crate::sharing::is_shared_by_name(all, &s.network, visibility.project());
@@ -342,7 +343,7 @@ pub fn attach(
                 return Err(bad_of("router", "Subnet for router interface must have a gateway IP"));
             };
 
-            check_overlap(all, &r, &s)?;
+            check_overlap(all, &r, s)?;
             let ip_request = IpRequest { subnet: Some(s.id.clone()), address: Some(gateway) };
 
             // (IPv6 subnets of one network share a port, and with it the MAC that is announced.)
@@ -350,7 +351,7 @@ pub fn attach(
                 let is_v6 = p.ips.iter().all(|f| f.address.is_ipv6());
                 s.is_v6() && is_v6 && p.network == s.network
             });
-            let shared = shared.cloned();
+            let shared = shared.map(Owned::for_cloud);
             if shared.is_none() {
                 quotas::check(all, &r.project, "port", 1)?;
             }
@@ -367,7 +368,7 @@ pub fn attach(
     let mut port = port;
     port.host.clone_from(&r.host);
     port.meta.touch(ctx.now);
-    all.ports.put(port.clone());
+    all.ports.put(port.duplicate());
     let r = keep(ctx, all, r);
     Ok(interface(&r, &port))
 }
@@ -388,7 +389,7 @@ pub fn detach(
     id: &str,
     named: &api::InterfaceRequest,
 ) -> Result<api::Interface, Fault> {
-    let r = find(all, visibility, id)?.clone();
+    let r = find(all, visibility, id)?.to_change(ctx, rule::REMOVE_ROUTER_INTERFACE)?;
     let subnet = named.subnet_id.as_deref();
     let port = named.port_id.as_deref();
     let has = |p: &&Port| {
@@ -397,7 +398,7 @@ pub fn detach(
 
     let found = match (port, subnet) {
         (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified")),
-        _ => interfaces(all, &r.id).find(has).cloned(),
+        _ => interfaces(all, &r.id).find(has).map(Owned::for_cloud),
     };
     let Some(mut p) = found else {
         let (kind, message) = match (port, subnet) {
@@ -413,11 +414,11 @@ pub fn detach(
         return Err(fault(404, kind, message));
     };
 
-    let goes: Vec<Subnet> = p
+    let goes: Vec<&Subnet> = p
         .ips
         .iter()
         .filter(|f| port.is_some() || subnet == Some(&*f.subnet))
-        .filter_map(|f| all.subnets.get(&f.subnet).cloned())
+        .filter_map(|f| all.subnets.get(&f.subnet))
         .collect();
 
     for s in &goes {
@@ -438,12 +439,12 @@ pub fn detach(
         }
     }
 
-    let mut gone = p.clone();
+    let mut gone = p.duplicate();
     gone.ips.retain(|f| goes.iter().any(|s| s.id == f.subnet));
     p.ips.retain(|f| goes.iter().all(|s| s.id != f.subnet));
 
     if p.ips.is_empty() {
-        ports::remove(all, &p.id);
+        ports::remove(all, p);
     } else {
         p.meta.touch(ctx.now);
         all.ports.put(p);
@@ -455,7 +456,7 @@ pub fn detach(
 
 /// `PUT /v2.0/routers/{id}/add_extraroutes`.
 pub fn add_routes(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoutes>) -> Shown<api::Router> {
-    change_routes(ctx, state, body.0, |have, routes| {
+    change_routes(ctx, state, rule::ADD_EXTRAROUTES, body.0, |have, routes| {
         have.retain(|w| !routes.contains(w));
         have.extend(routes);
     })
@@ -463,18 +464,21 @@ pub fn add_routes(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoute
 
 /// `PUT /v2.0/routers/{id}/remove_extraroutes`.
 pub fn remove_routes(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoutes>) -> Shown<api::Router> {
-    change_routes(ctx, state, body.0, |have, routes| have.retain(|w| !routes.contains(w)))
+    change_routes(ctx, state, rule::REMOVE_EXTRAROUTES, body.0, |have, routes| {
+        have.retain(|w| !routes.contains(w))
+    })
 }
 
 fn change_routes(
     ctx: &Ctx<'_>,
     state: &mut State,
+    rule: Rule,
     new: api::ExtraRoutes,
     change: fn(&mut Vec<StaticRoute>, Vec<StaticRoute>),
 ) -> Shown<api::Router> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
-    let mut r = find(all, &visibility, ctx.param("id"))?.clone();
+    let mut r = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule)?;
     let routes = subnets::parse_routes("routes", new.routes)?;
     let mut all_routes = r.routes.clone();
     change(&mut all_routes, routes);

@@ -1,10 +1,9 @@
 //! The paths of the network service, each with its rule, what the rule looks at, and its handler.
 
 use crate::input::refusal;
-use crate::visibility::Visibility;
 use crate::{
-    about, default_rules, floating, forwarding, groups, network_deletion, networks, pools, ports, qos,
-    quotas, rbac, routers, segment_ranges, subnets, tags, topology, trunks,
+    about, default_rules, floating, forwarding, groups, network_deletion, networks, policy as rule, pools,
+    ports, qos, quotas, rbac, routers, segment_ranges, subnets, tags, topology, trunks,
 };
 use cloud_route::route;
 use cloud_state::rights::Target;
@@ -13,10 +12,6 @@ use cloud_state::service::{Absent, Entry};
 use cloud_state::{Ctx, State};
 use http_core::Route;
 use serde_json::Value;
-
-fn none(_: &Ctx<'_>, _: &State) -> Target {
-    Target::default()
-}
 
 fn of(project: Option<&str>) -> Target {
     Target { project: project.map(str::to_owned), ..Target::default() }
@@ -32,27 +27,7 @@ fn new(ctx: &Ctx<'_>, _: &State) -> Target {
     of(owners.find(|p| Some(*p) != own).or(own))
 }
 
-/// The owner of the resource that the path names. If the caller does not see it, the handler shall say that
-/// it is not there: so the rule must not refuse first.
-fn named(ctx: &Ctx<'_>, state: &State) -> Target {
-    let all = &state.network;
-    let visibility = Visibility::of(ctx);
-    let id = ctx.param("id");
-    let own = ctx.caller().project();
-    let owner = None
-        .or_else(|| all.networks.get(id).filter(|n| visibility.network(all, n)).map(|n| &n.project))
-        .or_else(|| all.subnets.get(id).filter(|s| visibility.subnet(all, s)).map(|s| &s.project))
-        .or_else(|| all.pools.get(id).filter(|p| visibility.pool(all, p)).map(|p| &p.project))
-        .or_else(|| all.scopes.get(id).filter(|s| visibility.scope(all, s)).map(|s| &s.project))
-        .or_else(|| all.groups.get(id).filter(|g| visibility.group(all, g)).map(|g| &g.project))
-        .or_else(|| all.qos.get(id).filter(|q| visibility.qos(all, q)).map(|q| &q.project))
-        .or_else(|| all.ports.get(id).filter(|p| visibility.port(all, p)).map(|p| &p.project));
-
-    // (Policies of RBAC, routers, trunks and floating addresses are seen by their owners alone.)
-    of(owner.map(String::as_str).or(own))
-}
-
-/// Whoever sees a port may delete it: its own project, and that of its network.
+/// The caller's project. The handler checks the rule again, on the resource that it finds.
 fn own(ctx: &Ctx<'_>, _: &State) -> Target {
     of(ctx.caller().project())
 }
@@ -103,253 +78,243 @@ pub const ABSENT: &[Absent] = &[
 /// The first route that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/", Everybody, about::versions),
-    route!(Get, "/v2.0", Rule("get_resources", none), about::resources),
-    route!(Get, "/v2.0/extensions", Rule("get_extension", none), about::extensions),
-    route!(Get, "/v2.0/extensions/{alias}", Rule("get_extension", none), about::extension),
-    route!(Get, "/v2.0/agents", Rule("get_agents", none), about::agents),
-    route!(Get, "/v2.0/agents/{id}", Rule("get_agents", none), about::agent),
-    route!(Get, "/v2.0/availability_zones", Rule("get_availability_zone", none), about::zones),
-    route!(Get, "/v2.0/service-providers", Rule("get_service_provider", none), about::providers),
-    route!(
-        Get,
-        "/v2.0/network-ip-availabilities",
-        Rule("get_network_ip_availabilities", none),
-        networks::ip_uses
-    ),
+    route!(Get, "/v2.0", rule::GET_RESOURCES, about::resources),
+    route!(Get, "/v2.0/extensions", rule::GET_EXTENSION, about::extensions),
+    route!(Get, "/v2.0/extensions/{alias}", rule::GET_EXTENSION, about::extension),
+    route!(Get, "/v2.0/agents", rule::GET_AGENTS, about::agents),
+    route!(Get, "/v2.0/agents/{id}", rule::GET_AGENTS, about::agent),
+    route!(Get, "/v2.0/availability_zones", rule::GET_AVAILABILITY_ZONE, about::zones),
+    route!(Get, "/v2.0/service-providers", rule::GET_SERVICE_PROVIDER, about::providers),
+    route!(Get, "/v2.0/network-ip-availabilities", rule::GET_NETWORK_IP_AVAILABILITIES, networks::ip_uses),
     route!(
         Get,
         "/v2.0/network-ip-availabilities/{id}",
-        Rule("get_network_ip_availability", none),
+        rule::GET_NETWORK_IP_AVAILABILITY,
         networks::ip_use_of,
     ),
-    route!(Get, "/v2.0/networks", Rule("get_network", none), networks::list),
-    route!(Post, "/v2.0/networks", Rule("create_network", new), networks::create),
-    route!(Get, "/v2.0/networks/{id}", Rule("get_network", none), networks::show),
-    route!(Put, "/v2.0/networks/{id}", Rule("update_network", named), networks::update),
-    route!(Delete, "/v2.0/networks/{id}", Rule("delete_network", named), network_deletion::delete),
-    route!(Get, "/v2.0/networks/{id}/dhcp-agents", Rule("get_agent", none), networks::dhcp_agents),
-    route!(Get, "/v2.0/subnets", Rule("get_subnet", none), subnets::list),
-    route!(Post, "/v2.0/subnets", Rule("create_subnet", new), subnets::create),
-    route!(Get, "/v2.0/subnets/{id}", Rule("get_subnet", none), subnets::show),
-    route!(Put, "/v2.0/subnets/{id}", Rule("update_subnet", named), subnets::update),
-    route!(Delete, "/v2.0/subnets/{id}", Rule("delete_subnet", named), subnets::delete),
-    route!(Get, "/v2.0/subnetpools", Rule("get_subnetpool", none), pools::list),
-    route!(Post, "/v2.0/subnetpools", Rule("create_subnetpool", new), pools::create),
-    route!(Get, "/v2.0/subnetpools/{id}", Rule("get_subnetpool", none), pools::show),
-    route!(Put, "/v2.0/subnetpools/{id}", Rule("update_subnetpool", named), pools::update),
-    route!(Delete, "/v2.0/subnetpools/{id}", Rule("delete_subnetpool", named), pools::delete),
-    route!(Get, "/v2.0/address-scopes", Rule("get_address_scope", none), pools::scopes),
-    route!(Post, "/v2.0/address-scopes", Rule("create_address_scope", new), pools::create_scope),
-    route!(Get, "/v2.0/address-scopes/{id}", Rule("get_address_scope", none), pools::scope),
-    route!(Put, "/v2.0/address-scopes/{id}", Rule("update_address_scope", named), pools::update_scope),
-    route!(Delete, "/v2.0/address-scopes/{id}", Rule("delete_address_scope", named), pools::delete_scope),
-    route!(Get, "/v2.0/ports", Rule("get_port", none), ports::list),
-    route!(Post, "/v2.0/ports", Rule("create_port", new), ports::create),
-    route!(Get, "/v2.0/ports/{id}", Rule("get_port", none), ports::show),
-    route!(Put, "/v2.0/ports/{id}", Rule("update_port", named), ports::update),
-    route!(Delete, "/v2.0/ports/{id}", Rule("delete_port", own), ports::delete),
-    route!(Get, "/v2.0/ports/{id}/bindings/{host}", Rule("get_port_binding", none), ports::binding),
-    route!(Get, "/v2.0/security-groups", Rule("get_security_group", none), groups::list),
-    route!(Post, "/v2.0/security-groups", Rule("create_security_group", new), groups::create),
-    route!(Get, "/v2.0/security-groups/{id}", Rule("get_security_group", none), groups::show),
-    route!(Put, "/v2.0/security-groups/{id}", Rule("update_security_group", named), groups::update),
-    route!(Delete, "/v2.0/security-groups/{id}", Rule("delete_security_group", named), groups::delete),
-    route!(Get, "/v2.0/security-group-rules", Rule("get_security_group_rule", none), groups::list_rules),
-    route!(Post, "/v2.0/security-group-rules", Rule("create_security_group_rule", new), groups::create_rule),
-    route!(Get, "/v2.0/security-group-rules/{id}", Rule("get_security_group_rule", none), groups::show_rule),
+    route!(Get, "/v2.0/networks", rule::GET_NETWORK, networks::list),
+    route!(Post, "/v2.0/networks", Rule(rule::CREATE_NETWORK, new), networks::create),
+    route!(Get, "/v2.0/networks/{id}", rule::GET_NETWORK, networks::show),
+    route!(Put, "/v2.0/networks/{id}", Rule(rule::UPDATE_NETWORK, own), networks::update),
+    route!(Delete, "/v2.0/networks/{id}", Rule(rule::DELETE_NETWORK, own), network_deletion::delete),
+    route!(Get, "/v2.0/networks/{id}/dhcp-agents", rule::GET_AGENT, networks::dhcp_agents),
+    route!(Get, "/v2.0/subnets", rule::GET_SUBNET, subnets::list),
+    route!(Post, "/v2.0/subnets", Rule(rule::CREATE_SUBNET, new), subnets::create),
+    route!(Get, "/v2.0/subnets/{id}", rule::GET_SUBNET, subnets::show),
+    route!(Put, "/v2.0/subnets/{id}", Rule(rule::UPDATE_SUBNET, own), subnets::update),
+    route!(Delete, "/v2.0/subnets/{id}", Rule(rule::DELETE_SUBNET, own), subnets::delete),
+    route!(Get, "/v2.0/subnetpools", rule::GET_SUBNETPOOL, pools::list),
+    route!(Post, "/v2.0/subnetpools", Rule(rule::CREATE_SUBNETPOOL, new), pools::create),
+    route!(Get, "/v2.0/subnetpools/{id}", rule::GET_SUBNETPOOL, pools::show),
+    route!(Put, "/v2.0/subnetpools/{id}", Rule(rule::UPDATE_SUBNETPOOL, own), pools::update),
+    route!(Delete, "/v2.0/subnetpools/{id}", Rule(rule::DELETE_SUBNETPOOL, own), pools::delete),
+    route!(Get, "/v2.0/address-scopes", rule::GET_ADDRESS_SCOPE, pools::scopes),
+    route!(Post, "/v2.0/address-scopes", Rule(rule::CREATE_ADDRESS_SCOPE, new), pools::create_scope),
+    route!(Get, "/v2.0/address-scopes/{id}", rule::GET_ADDRESS_SCOPE, pools::scope),
+    route!(Put, "/v2.0/address-scopes/{id}", Rule(rule::UPDATE_ADDRESS_SCOPE, own), pools::update_scope),
+    route!(Delete, "/v2.0/address-scopes/{id}", Rule(rule::DELETE_ADDRESS_SCOPE, own), pools::delete_scope),
+    route!(Get, "/v2.0/ports", rule::GET_PORT, ports::list),
+    route!(Post, "/v2.0/ports", Rule(rule::CREATE_PORT, new), ports::create),
+    route!(Get, "/v2.0/ports/{id}", rule::GET_PORT, ports::show),
+    route!(Put, "/v2.0/ports/{id}", Rule(rule::UPDATE_PORT, own), ports::update),
+    route!(Delete, "/v2.0/ports/{id}", Rule(rule::DELETE_PORT, own), ports::delete),
+    route!(Get, "/v2.0/ports/{id}/bindings/{host}", rule::GET_PORT_BINDING, ports::binding),
+    route!(Get, "/v2.0/security-groups", rule::GET_SECURITY_GROUP, groups::list),
+    route!(Post, "/v2.0/security-groups", Rule(rule::CREATE_SECURITY_GROUP, new), groups::create),
+    route!(Get, "/v2.0/security-groups/{id}", rule::GET_SECURITY_GROUP, groups::show),
+    route!(Put, "/v2.0/security-groups/{id}", Rule(rule::UPDATE_SECURITY_GROUP, own), groups::update),
+    route!(Delete, "/v2.0/security-groups/{id}", Rule(rule::DELETE_SECURITY_GROUP, own), groups::delete),
+    route!(Get, "/v2.0/security-group-rules", rule::GET_SECURITY_GROUP_RULE, groups::list_rules),
+    route!(
+        Post,
+        "/v2.0/security-group-rules",
+        Rule(rule::CREATE_SECURITY_GROUP_RULE, new),
+        groups::create_rule
+    ),
+    route!(Get, "/v2.0/security-group-rules/{id}", rule::GET_SECURITY_GROUP_RULE, groups::show_rule),
     route!(
         Delete,
         "/v2.0/security-group-rules/{id}",
-        Rule("delete_security_group_rule", named),
+        Rule(rule::DELETE_SECURITY_GROUP_RULE, own),
         groups::delete_rule,
     ),
-    route!(Get, "/v2.0/routers", Rule("get_router", none), routers::list),
-    route!(Post, "/v2.0/routers", Rule("create_router", new), routers::create),
-    route!(Get, "/v2.0/routers/{id}", Rule("get_router", none), routers::show),
-    route!(Put, "/v2.0/routers/{id}", Rule("update_router", named), routers::update),
-    route!(Delete, "/v2.0/routers/{id}", Rule("delete_router", named), routers::delete),
-    route!(Get, "/v2.0/routers/{id}/l3-agents", Rule("get_agent", none), about::agents_of_router),
+    route!(Get, "/v2.0/routers", rule::GET_ROUTER, routers::list),
+    route!(Post, "/v2.0/routers", Rule(rule::CREATE_ROUTER, new), routers::create),
+    route!(Get, "/v2.0/routers/{id}", rule::GET_ROUTER, routers::show),
+    route!(Put, "/v2.0/routers/{id}", Rule(rule::UPDATE_ROUTER, own), routers::update),
+    route!(Delete, "/v2.0/routers/{id}", Rule(rule::DELETE_ROUTER, own), routers::delete),
+    route!(Get, "/v2.0/routers/{id}/l3-agents", rule::GET_AGENT, about::agents_of_router),
     route!(
         Put,
         "/v2.0/routers/{id}/add_router_interface",
-        Rule("add_router_interface", named),
+        Rule(rule::ADD_ROUTER_INTERFACE, own),
         routers::add_interface,
     ),
     route!(
         Put,
         "/v2.0/routers/{id}/remove_router_interface",
-        Rule("remove_router_interface", named),
+        Rule(rule::REMOVE_ROUTER_INTERFACE, own),
         routers::remove_interface,
     ),
-    route!(Put, "/v2.0/routers/{id}/add_extraroutes", Rule("add_extraroutes", named), routers::add_routes),
+    route!(Put, "/v2.0/routers/{id}/add_extraroutes", Rule(rule::ADD_EXTRAROUTES, own), routers::add_routes),
     route!(
         Put,
         "/v2.0/routers/{id}/remove_extraroutes",
-        Rule("remove_extraroutes", named),
+        Rule(rule::REMOVE_EXTRAROUTES, own),
         routers::remove_routes,
     ),
-    route!(Get, "/v2.0/floatingips", Rule("get_floatingip", none), floating::list),
-    route!(Post, "/v2.0/floatingips", Rule("create_floatingip", new), floating::create),
-    route!(Get, "/v2.0/floatingips/{id}", Rule("get_floatingip", none), floating::show),
-    route!(Put, "/v2.0/floatingips/{id}", Rule("update_floatingip", named), floating::update),
-    route!(Delete, "/v2.0/floatingips/{id}", Rule("delete_floatingip", named), floating::delete),
-    route!(Get, "/v2.0/quotas", Rule("get_quotas", none), quotas::list),
-    route!(Get, "/v2.0/quotas/{project_id}", Rule("get_quota", project), quotas::show),
-    route!(Put, "/v2.0/quotas/{project_id}", Rule("update_quota", project), quotas::update),
-    route!(Delete, "/v2.0/quotas/{project_id}", Rule("delete_quota", project), quotas::delete),
-    route!(Get, "/v2.0/quotas/{project_id}/default", Rule("get_quota", project), quotas::defaults),
-    route!(Get, "/v2.0/quotas/{project_id}/details", Rule("get_quota", project), quotas::details),
-    route!(Get, "/v2.0/quotas/{project_id}/details.json", Rule("get_quota", project), quotas::details),
+    route!(Get, "/v2.0/floatingips", rule::GET_FLOATINGIP, floating::list),
+    route!(Post, "/v2.0/floatingips", Rule(rule::CREATE_FLOATINGIP, new), floating::create),
+    route!(Get, "/v2.0/floatingips/{id}", rule::GET_FLOATINGIP, floating::show),
+    route!(Put, "/v2.0/floatingips/{id}", Rule(rule::UPDATE_FLOATINGIP, own), floating::update),
+    route!(Delete, "/v2.0/floatingips/{id}", Rule(rule::DELETE_FLOATINGIP, own), floating::delete),
+    route!(Get, "/v2.0/quotas", rule::GET_QUOTAS, quotas::list),
+    route!(Get, "/v2.0/quotas/{project_id}", Rule(rule::GET_QUOTA, project), quotas::show),
+    route!(Put, "/v2.0/quotas/{project_id}", Rule(rule::UPDATE_QUOTA, project), quotas::update),
+    route!(Delete, "/v2.0/quotas/{project_id}", Rule(rule::DELETE_QUOTA, project), quotas::delete),
+    route!(Get, "/v2.0/quotas/{project_id}/default", Rule(rule::GET_QUOTA, project), quotas::defaults),
+    route!(Get, "/v2.0/quotas/{project_id}/details", Rule(rule::GET_QUOTA, project), quotas::details),
+    route!(Get, "/v2.0/quotas/{project_id}/details.json", Rule(rule::GET_QUOTA, project), quotas::details),
     route!(
         Get,
         "/v2.0/floatingips/{id}/port_forwardings",
-        Rule("get_floatingip_port_forwarding", none),
+        rule::GET_FLOATINGIP_PORT_FORWARDING,
         forwarding::list
     ),
     route!(
         Post,
         "/v2.0/floatingips/{id}/port_forwardings",
-        Rule("create_floatingip_port_forwarding", named),
+        Rule(rule::CREATE_FLOATINGIP_PORT_FORWARDING, own),
         forwarding::create
     ),
     route!(
         Get,
         "/v2.0/floatingips/{id}/port_forwardings/{forwarding_id}",
-        Rule("get_floatingip_port_forwarding", none),
+        rule::GET_FLOATINGIP_PORT_FORWARDING,
         forwarding::show
     ),
     route!(
         Put,
         "/v2.0/floatingips/{id}/port_forwardings/{forwarding_id}",
-        Rule("update_floatingip_port_forwarding", named),
+        Rule(rule::UPDATE_FLOATINGIP_PORT_FORWARDING, own),
         forwarding::update
     ),
     route!(
         Delete,
         "/v2.0/floatingips/{id}/port_forwardings/{forwarding_id}",
-        Rule("delete_floatingip_port_forwarding", named),
+        Rule(rule::DELETE_FLOATINGIP_PORT_FORWARDING, own),
         forwarding::delete
     ),
-    route!(Get, "/v2.0/rbac-policies", Rule("get_rbac_policy", none), rbac::list),
-    route!(Post, "/v2.0/rbac-policies", Rule("create_rbac_policy", new), rbac::create),
-    route!(Get, "/v2.0/rbac-policies/{id}", Rule("get_rbac_policy", none), rbac::show),
-    route!(Put, "/v2.0/rbac-policies/{id}", Rule("update_rbac_policy", named), rbac::update),
-    route!(Delete, "/v2.0/rbac-policies/{id}", Rule("delete_rbac_policy", named), rbac::delete),
-    route!(Get, "/v2.0/qos/policies", Rule("get_policy", none), qos::list),
-    route!(Post, "/v2.0/qos/policies", Rule("create_policy", none), qos::create),
-    route!(Get, "/v2.0/qos/policies/{id}", Rule("get_policy", none), qos::show),
-    route!(Put, "/v2.0/qos/policies/{id}", Rule("update_policy", none), qos::update),
-    route!(Delete, "/v2.0/qos/policies/{id}", Rule("delete_policy", none), qos::delete),
+    route!(Get, "/v2.0/rbac-policies", rule::GET_RBAC_POLICY, rbac::list),
+    route!(Post, "/v2.0/rbac-policies", Rule(rule::CREATE_RBAC_POLICY, new), rbac::create),
+    route!(Get, "/v2.0/rbac-policies/{id}", rule::GET_RBAC_POLICY, rbac::show),
+    route!(Put, "/v2.0/rbac-policies/{id}", Rule(rule::UPDATE_RBAC_POLICY, own), rbac::update),
+    route!(Delete, "/v2.0/rbac-policies/{id}", Rule(rule::DELETE_RBAC_POLICY, own), rbac::delete),
+    route!(Get, "/v2.0/qos/policies", rule::GET_POLICY, qos::list),
+    route!(Post, "/v2.0/qos/policies", rule::CREATE_POLICY, qos::create),
+    route!(Get, "/v2.0/qos/policies/{id}", rule::GET_POLICY, qos::show),
+    route!(Put, "/v2.0/qos/policies/{id}", rule::UPDATE_POLICY, qos::update),
+    route!(Delete, "/v2.0/qos/policies/{id}", rule::DELETE_POLICY, qos::delete),
     route!(
         Get,
         "/v2.0/qos/policies/{id}/bandwidth_limit_rules",
-        Rule("get_policy_bandwidth_limit_rule", none),
+        rule::GET_POLICY_BANDWIDTH_LIMIT_RULE,
         qos::list_rules
     ),
     route!(
         Post,
         "/v2.0/qos/policies/{id}/bandwidth_limit_rules",
-        Rule("create_policy_bandwidth_limit_rule", none),
+        rule::CREATE_POLICY_BANDWIDTH_LIMIT_RULE,
         qos::create_rule
     ),
     route!(
         Get,
         "/v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}",
-        Rule("get_policy_bandwidth_limit_rule", none),
+        rule::GET_POLICY_BANDWIDTH_LIMIT_RULE,
         qos::show_rule
     ),
     route!(
         Put,
         "/v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}",
-        Rule("update_policy_bandwidth_limit_rule", none),
+        rule::UPDATE_POLICY_BANDWIDTH_LIMIT_RULE,
         qos::update_rule
     ),
     route!(
         Delete,
         "/v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}",
-        Rule("delete_policy_bandwidth_limit_rule", none),
+        rule::DELETE_POLICY_BANDWIDTH_LIMIT_RULE,
         qos::delete_rule
     ),
-    route!(Get, "/v2.0/qos/rule-types", Rule("get_rule_type", none), qos::rule_types),
-    route!(Get, "/v2.0/qos/rule-types/{name}", Rule("get_rule_type", none), qos::rule_type),
+    route!(Get, "/v2.0/qos/rule-types", rule::GET_RULE_TYPE, qos::rule_types),
+    route!(Get, "/v2.0/qos/rule-types/{name}", rule::GET_RULE_TYPE, qos::rule_type),
     route!(
         Get as Change,
         "/v2.0/auto-allocated-topology/{project_id}",
-        Rule("get_auto_allocated_topology", project_or_own),
+        Rule(rule::GET_AUTO_ALLOCATED_TOPOLOGY, project_or_own),
         topology::show
     ),
     route!(
         Delete,
         "/v2.0/auto-allocated-topology/{project_id}",
-        Rule("delete_auto_allocated_topology", project_or_own),
+        Rule(rule::DELETE_AUTO_ALLOCATED_TOPOLOGY, project_or_own),
         topology::delete
     ),
-    route!(Get, "/v2.0/trunks", Rule("get_trunk", none), trunks::list),
-    route!(Post, "/v2.0/trunks", Rule("create_trunk", new), trunks::create),
-    route!(Get, "/v2.0/trunks/{id}", Rule("get_trunk", none), trunks::show),
-    route!(Put, "/v2.0/trunks/{id}", Rule("update_trunk", named), trunks::update),
-    route!(Delete, "/v2.0/trunks/{id}", Rule("delete_trunk", named), trunks::delete),
-    route!(Get, "/v2.0/trunks/{id}/get_subports", Rule("get_subports", none), trunks::list_subports),
-    route!(Put, "/v2.0/trunks/{id}/add_subports", Rule("add_subports", named), trunks::add_subports),
-    route!(Put, "/v2.0/trunks/{id}/remove_subports", Rule("remove_subports", named), trunks::remove_subports),
+    route!(Get, "/v2.0/trunks", rule::GET_TRUNK, trunks::list),
+    route!(Post, "/v2.0/trunks", Rule(rule::CREATE_TRUNK, new), trunks::create),
+    route!(Get, "/v2.0/trunks/{id}", rule::GET_TRUNK, trunks::show),
+    route!(Put, "/v2.0/trunks/{id}", Rule(rule::UPDATE_TRUNK, own), trunks::update),
+    route!(Delete, "/v2.0/trunks/{id}", Rule(rule::DELETE_TRUNK, own), trunks::delete),
+    route!(Get, "/v2.0/trunks/{id}/get_subports", rule::GET_SUBPORTS, trunks::list_subports),
+    route!(Put, "/v2.0/trunks/{id}/add_subports", Rule(rule::ADD_SUBPORTS, own), trunks::add_subports),
     route!(
-        Get,
-        "/v2.0/network_segment_ranges",
-        Rule("get_network_segment_range", none),
-        segment_ranges::list
+        Put,
+        "/v2.0/trunks/{id}/remove_subports",
+        Rule(rule::REMOVE_SUBPORTS, own),
+        trunks::remove_subports
     ),
-    route!(
-        Post,
-        "/v2.0/network_segment_ranges",
-        Rule("create_network_segment_range", none),
-        segment_ranges::create
-    ),
-    route!(
-        Get,
-        "/v2.0/network_segment_ranges/{id}",
-        Rule("get_network_segment_range", none),
-        segment_ranges::show
-    ),
+    route!(Get, "/v2.0/network_segment_ranges", rule::GET_NETWORK_SEGMENT_RANGE, segment_ranges::list),
+    route!(Post, "/v2.0/network_segment_ranges", rule::CREATE_NETWORK_SEGMENT_RANGE, segment_ranges::create),
+    route!(Get, "/v2.0/network_segment_ranges/{id}", rule::GET_NETWORK_SEGMENT_RANGE, segment_ranges::show),
     route!(
         Put,
         "/v2.0/network_segment_ranges/{id}",
-        Rule("update_network_segment_range", none),
+        rule::UPDATE_NETWORK_SEGMENT_RANGE,
         segment_ranges::update
     ),
     route!(
         Delete,
         "/v2.0/network_segment_ranges/{id}",
-        Rule("delete_network_segment_range", none),
+        rule::DELETE_NETWORK_SEGMENT_RANGE,
         segment_ranges::delete
     ),
     route!(
         Get,
         "/v2.0/default-security-group-rules",
-        Rule("get_default_security_group_rule", none),
+        rule::GET_DEFAULT_SECURITY_GROUP_RULE,
         default_rules::list
     ),
     route!(
         Post,
         "/v2.0/default-security-group-rules",
-        Rule("create_default_security_group_rule", none),
+        rule::CREATE_DEFAULT_SECURITY_GROUP_RULE,
         default_rules::create
     ),
     route!(
         Get,
         "/v2.0/default-security-group-rules/{id}",
-        Rule("get_default_security_group_rule", none),
+        rule::GET_DEFAULT_SECURITY_GROUP_RULE,
         default_rules::show
     ),
     route!(
         Delete,
         "/v2.0/default-security-group-rules/{id}",
-        Rule("delete_default_security_group_rule", none),
+        rule::DELETE_DEFAULT_SECURITY_GROUP_RULE,
         default_rules::delete
     ),
-    route!(Get, "/v2.0/{kind}/{id}/tags", Rule("get_tags", named), tags::list),
-    route!(Put, "/v2.0/{kind}/{id}/tags", Rule("update_tags", named), tags::replace),
-    route!(Delete, "/v2.0/{kind}/{id}/tags", Rule("delete_tags", named), tags::clear),
-    route!(Get, "/v2.0/{kind}/{id}/tags/{tag}", Rule("get_tags", named), tags::has),
-    route!(Put, "/v2.0/{kind}/{id}/tags/{tag}", Rule("update_tags", named), tags::add),
-    route!(Delete, "/v2.0/{kind}/{id}/tags/{tag}", Rule("delete_tags", named), tags::remove),
+    route!(Get, "/v2.0/{kind}/{id}/tags", rule::GET_TAGS, tags::list),
+    route!(Put, "/v2.0/{kind}/{id}/tags", Rule(rule::UPDATE_TAGS, own), tags::replace),
+    route!(Delete, "/v2.0/{kind}/{id}/tags", Rule(rule::DELETE_TAGS, own), tags::clear),
+    route!(Get, "/v2.0/{kind}/{id}/tags/{tag}", rule::GET_TAGS, tags::has),
+    route!(Put, "/v2.0/{kind}/{id}/tags/{tag}", Rule(rule::UPDATE_TAGS, own), tags::add),
+    route!(Delete, "/v2.0/{kind}/{id}/tags/{tag}", Rule(rule::DELETE_TAGS, own), tags::remove),
 ];

@@ -3,12 +3,12 @@
 use crate::input::{fault, invalid};
 use crate::ports::{self, IpOwner, IpRequest, allocate};
 use crate::visibility::Visibility;
-use crate::{dependents, dns, groups, networks, placement, quotas, sharing, subports};
+use crate::{dependents, dns, groups, networks, placement, policy as rule, quotas, sharing, subports};
 use cloud_api::network::ports::LIST_MAX;
 use cloud_state::network::{
     Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables, Wire,
 };
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, Owned, State, ToChange};
 use core::net::IpAddr;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -113,12 +113,9 @@ pub fn plug(
     let visibility = Visibility::of(ctx);
     let port = match requested {
         NetworkRequest::Port(id) => {
-            let mut p = ports::find(all, &visibility, id)?.clone();
-
-            // The owner of a network sees other projects' ports, too.
-            if !visibility.owns(&p.project) {
-                return Err(Fault::bad_request(format!("Port {id} not usable for instance {server}.")));
-            }
+            let as_nova = |_| Fault::bad_request(format!("Port {id} not usable for instance {server}."));
+            let mut p =
+                ports::find(all, &visibility, id)?.to_change(ctx, rule::UPDATE_PORT).map_err(as_nova)?;
             if !p.device.is_empty() {
                 return Err(fault(409, "PortInUse", format!("Port {id} is still in use.")));
             }
@@ -129,8 +126,8 @@ pub fn plug(
             p
         }
         NetworkRequest::Network(id, address) => {
-            let n = networks::find(all, &visibility, id)?.clone();
-            if n.external && !visibility.shares(all, &n) && !visibility.is_admin {
+            let n = networks::find(all, &visibility, id)?;
+            if n.external && !visibility.shares(all, n) && !visibility.is_admin {
                 let message = format!("It is not allowed to create an interface on external network {id}");
                 return Err(fault(403, "ExternalNetworkAttachForbidden", message));
             }
@@ -169,7 +166,7 @@ pub fn name_ports(state: &mut State, now: Utime, server: &str, hostname: &str) {
     if state.level() < CloudLevel::V4 {
         return;
     }
-    for port in of(&state.network, server).cloned().collect::<Vec<_>>() {
+    for port in of(&state.network, server).map(Owned::for_cloud).collect::<Vec<_>>() {
         dns::name_after_server(&mut state.network, now, port, hostname);
     }
 }
@@ -184,7 +181,8 @@ pub fn set_group(
     joins: bool,
 ) -> Result<(), Fault> {
     let group = groups_of(ctx, state, project, &[name.to_owned()])?.remove(0);
-    let ports: Vec<Port> = of(&state.network, server).cloned().collect();
+    let ports = of(&state.network, server).map(|port| port.to_change(ctx, rule::UPDATE_PORT));
+    let ports: Vec<Port> = ports.collect::<Result<_, _>>()?;
     if joins && (ports.is_empty() || ports.iter().any(|p| !p.security || p.ips.is_empty())) {
         return Err(invalid("Security groups need ports that have port security and an address"));
     }
@@ -210,7 +208,7 @@ pub fn set_group(
 /// Tells where a server is, so that its host gets its ports. An empty name is nowhere.
 pub fn bind(state: &mut State, now: Utime, server: &str, host: &str) {
     let all = &mut state.network;
-    let ports: Vec<Port> = of(all, server).filter(|p| p.host != host).cloned().collect();
+    let ports: Vec<Port> = of(all, server).filter(|p| p.host != host).map(Owned::for_cloud).collect();
     for mut p in ports {
         p.wired &= p.migrating_to.take().is_some_and(|target| target == host);
         host.clone_into(&mut p.host);
@@ -222,7 +220,8 @@ pub fn bind(state: &mut State, now: Utime, server: &str, host: &str) {
 /// Gives a server's ports a second binding for its live migration, or takes that away.
 pub fn bind_target(state: &mut State, now: Utime, server: &str, target: Option<&str>) {
     let all = &mut state.network;
-    let ports: Vec<Port> = of(all, server).filter(|p| p.migrating_to.as_deref() != target).cloned().collect();
+    let ports: Vec<Port> =
+        of(all, server).filter(|p| p.migrating_to.as_deref() != target).map(Owned::for_cloud).collect();
     for mut p in ports {
         p.migrating_to = target.map(str::to_owned);
         p.meta.touch(now);
@@ -234,9 +233,9 @@ pub fn bind_target(state: &mut State, now: Utime, server: &str, target: Option<&
 /// again.
 pub fn unplug(state: &mut State, now: Utime, port: &str) {
     let all = &mut state.network;
-    let Some(mut p) = all.ports.get(port).cloned() else { return };
+    let Some(mut p) = all.ports.get(port).map(Owned::for_cloud) else { return };
     if p.of_server {
-        return ports::remove(all, port);
+        return ports::remove(all, p);
     }
 
     (p.device, p.owner, p.host, p.migrating_to, p.wired) = Default::default();
@@ -294,15 +293,15 @@ pub fn wired(state: &mut State, now: Utime, host: &str, ports: &BTreeSet<String>
     let all = &mut state.network;
     let own = all.ports.by(PortsBy::Host(host)).filter(|p| p.host == host && !p.is_own());
     let changed = own.filter(|p| p.wired != ports.contains(&p.id));
-    let changed: Vec<Port> = changed.cloned().collect();
-    for p in &changed {
-        let mut p = p.clone();
+    let changed: Vec<Port> = changed.map(Owned::for_cloud).collect();
+    let is_change = !changed.is_empty();
+    for mut p in changed {
         p.wired = !p.wired;
         p.meta.touch(now);
         all.ports.put(p);
     }
 
-    !changed.is_empty()
+    is_change
 }
 
 /// A host carries networks from now on, or has changed. `bridges` are its physical networks.

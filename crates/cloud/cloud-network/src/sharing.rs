@@ -30,13 +30,13 @@ pub fn granted<'t>(all: &'t Tables, project: &str) -> impl Iterator<Item = &'t s
 /// Removes the policies of a resource that is deleted.
 pub fn forget(all: &mut Tables, object: &str) {
     for access in [Access::Shared, Access::External] {
-        all.rbac.remove_by(RbacBy::Object(object, access));
+        all.rbac.remove_by_for_cloud(RbacBy::Object(object, access));
     }
 }
 
 /// A resource's field `shared` has become false.
 pub fn unshare(all: &mut Tables, object_type: ObjectType, object: &str) -> Result<(), Fault> {
-    all.rbac.remove_by(RbacBy::Grant(object, Access::Shared, ALL_PROJECTS));
+    all.rbac.remove_by_for_cloud(RbacBy::Grant(object, Access::Shared, ALL_PROJECTS));
     check_unused(all, object_type, object, Access::Shared, ALL_PROJECTS)
 }
 

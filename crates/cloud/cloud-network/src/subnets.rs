@@ -5,14 +5,14 @@ use crate::input::{self, bad, cleared, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
-use crate::{networks, pools, quotas, sharing};
+use crate::{networks, policy as rule, pools, quotas, sharing};
 use cloud_api::network::{Create, Resource, Route, RouteSetting, Update, subnets as api};
 use cloud_api::{NoContent, Success};
 use cloud_route::Deferred;
 use cloud_state::network::{
     Fixed, Meta, Mode, NetworksBy, PortsBy, Range, StaticRoute, Subnet, SubnetsBy, Tables,
 };
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use core::net::IpAddr;
 use http_core::Fault;
 use ipnet::IpNet;
@@ -287,9 +287,7 @@ pub fn create_one(
 ) -> Result<api::Subnet, Fault> {
     let project = input::project(ctx, &new.owner)?;
     let network = networks::find(all, visibility, &new.network_id)?;
-    if !visibility.owns(&network.project) {
-        return Err(fault(403, "PolicyNotAuthorized", "rule:create_subnet is disallowed by policy"));
-    }
+    rule::CREATE_SUBNET.check_on(ctx, &network.target())?;
 
     let network = network.id.clone();
     quotas::check(all, &project, "subnet", 1)?;
@@ -340,12 +338,12 @@ pub fn create_one(
 
     check_gateway(&s)?;
     let value = shown(&s);
-    all.subnets.put(s.clone());
+    all.subnets.put(s.duplicate());
     if s.is_auto() {
         add_auto(ctx, all, &s);
     }
 
-    if let Some(mut n) = all.networks.get(&s.network).cloned() {
+    if let Some(mut n) = all.networks.get(&s.network).map(Owned::for_cloud) {
         n.meta.touch(ctx.now);
         all.networks.put(n);
     }
@@ -388,7 +386,8 @@ fn check_modes(s: &Subnet) -> Result<(), Fault> {
 
 /// Guests that are there already make themselves an address of the new subnet.
 fn add_auto(ctx: &Ctx<'_>, all: &mut Tables, s: &Subnet) {
-    let ports: Vec<_> = all.ports.by(PortsBy::Network(&s.network)).filter(|p| !p.is_own()).cloned().collect();
+    let ports: Vec<_> =
+        all.ports.by(PortsBy::Network(&s.network)).filter(|p| !p.is_own()).map(Owned::for_cloud).collect();
     for mut p in ports {
         p.ips.push(Fixed { subnet: s.id.clone(), address: addresses::of_mac(&s.cidr, &p.mac) });
         p.meta.touch(ctx.now);
@@ -409,7 +408,7 @@ pub fn update(
 ) -> Shown<api::Subnet> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
-    let mut s = find(all, &visibility, ctx.param("id"))?.clone();
+    let mut s = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_SUBNET)?;
     let Update(new) = body.0?;
     if new.enable_dhcp == Some(true) && !s.dhcp {
         check_dhcp(&s.cidr)?;
@@ -444,8 +443,8 @@ fn router_port(all: &Tables, s: &Subnet, address: IpAddr) -> Option<String> {
 /// `DELETE /v2.0/subnets/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let s = find(all, &Visibility::of(ctx), ctx.param("id"))?.clone();
-    let ports: Vec<_> = all.ports.by(PortsBy::Subnet(&s.id)).cloned().collect();
+    let s = find(all, &Visibility::of(ctx), ctx.param("id"))?.to_change(ctx, rule::DELETE_SUBNET)?;
+    let ports: Vec<_> = all.ports.by(PortsBy::Subnet(&s.id)).map(Owned::for_cloud).collect();
 
     // (Addresses that guests make themselves hold nobody up.)
     if ports.iter().any(|p| p.is_own() || !s.is_auto()) {
@@ -462,11 +461,11 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         all.ports.put(p);
     }
 
-    all.subnets.remove(&s.id);
-    if let Some(mut n) = all.networks.get(&s.network).cloned() {
+    if let Some(mut n) = all.networks.get(&s.network).map(Owned::for_cloud) {
         n.meta.touch(ctx.now);
         all.networks.put(n);
     }
 
+    all.subnets.delete(s);
     Ok(NoContent::EMPTY)
 }

@@ -1,6 +1,7 @@
 //! The ports of a trunk. A subport is always bound where its parent is.
 
 use cloud_api::network::trunks as api;
+use cloud_state::Owned;
 use cloud_state::network::{Port, PortsBy, Tables};
 
 /// The `device_owner` of a subport. Its `device_id` is the trunk's.
@@ -29,7 +30,7 @@ pub fn shown(all: &Tables, parent: &str, has_macs: bool) -> Vec<api::Subport> {
 /// Stores a port whose binding may have changed, and moves its subports along.
 pub fn store_parent(all: &mut Tables, parent: Port) {
     let is_behind = |p: &&Port| (&p.host, &p.migrating_to) != (&parent.host, &parent.migrating_to);
-    for mut p in of(all, &parent.id).filter(is_behind).cloned().collect::<Vec<_>>() {
+    for mut p in of(all, &parent.id).filter(is_behind).map(Owned::for_cloud).collect::<Vec<_>>() {
         p.wired = p.wired && p.hosts().any(|host| *host == parent.host);
         (p.host, p.migrating_to) = (parent.host.clone(), parent.migrating_to.clone());
         all.ports.put(p);
@@ -46,11 +47,13 @@ pub fn release(all: &mut Tables, mut p: Port) {
 
 /// Removes the trunk of this parent, if it is one. All ports stay.
 pub fn dissolve(all: &mut Tables, parent: &str) {
-    let Some(mut port) = all.ports.get(parent).filter(|p| p.subport().is_none()).cloned() else { return };
+    let Some(mut port) = all.ports.get(parent).filter(|p| p.subport().is_none()).map(Owned::for_cloud) else {
+        return;
+    };
     let Some(role) = port.trunk.take() else { return };
-    for subport in of(all, parent).cloned().collect::<Vec<_>>() {
+    for subport in of(all, parent).map(Owned::for_cloud).collect::<Vec<_>>() {
         release(all, subport);
     }
     all.ports.put(port);
-    all.trunks.remove(&role.trunk);
+    all.trunks.remove_for_cloud(&role.trunk);
 }

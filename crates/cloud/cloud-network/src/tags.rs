@@ -2,11 +2,12 @@
 
 use crate::input::{self, bad, fault};
 use crate::visibility::Visibility;
-use crate::{networks, subnets};
+use crate::{networks, policy as rule, subnets};
 use cloud_api::network::{SetTags, Tags};
 use cloud_api::{Created, NoContent, Success};
 use cloud_state::network::{Meta, Tables};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::rights::Rule;
+use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::Fault;
 
 const TAGS_MAX: usize = 50;
@@ -15,6 +16,7 @@ const TAGS_MAX: usize = 50;
 fn with(
     ctx: &Ctx<'_>,
     all: &mut Tables,
+    rule: Rule,
     change: impl FnOnce(&mut Vec<String>) -> Result<(), Fault>,
 ) -> Result<Vec<String>, Fault> {
     let visibility = Visibility::of(ctx);
@@ -30,7 +32,7 @@ fn with(
 
     macro_rules! row {
         ($found:expr, $table:ident) => {{
-            let mut row = $found.clone();
+            let mut row = $found.to_change(ctx, rule)?;
             let tags = apply(&mut row.meta)?;
             all.$table.put(row);
             Ok(tags)
@@ -47,7 +49,10 @@ fn with(
         "security-groups" => row!(crate::groups::find(all, &visibility, id)?, groups),
         "trunks" => row!(crate::trunks::find(all, &visibility, id)?, trunks),
         "network_segment_ranges" if visibility.is_admin => {
-            row!(crate::segment_ranges::find(all, id)?, segment_ranges)
+            let mut range = crate::segment_ranges::find(all, id)?.clone();
+            let tags = apply(&mut range.meta)?;
+            all.segment_ranges.put(range);
+            Ok(tags)
         }
         "policies" => row!(crate::qos::find(all, &visibility, id)?, qos),
         _ => Err(fault(404, "HTTPNotFound", "The resource could not be found.")),
@@ -57,14 +62,14 @@ fn with(
 /// `GET /v2.0/{kind}/{id}/tags`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tags>, Halt> {
     // (The copy is dropped.)
-    let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
+    let tags = with(ctx, &mut state.network.clone(), rule::GET_TAGS, |_| Ok(()))?;
     Ok(Success::new(Tags { tags }))
 }
 
 /// `GET /v2.0/{kind}/{id}/tags/{tag}`.
 pub fn has(ctx: &Ctx<'_>, state: &State) -> Result<NoContent, Halt> {
     let tag = ctx.param("tag");
-    let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
+    let tags = with(ctx, &mut state.network.clone(), rule::GET_TAGS, |_| Ok(()))?;
     if tags.iter().any(|t| t == tag) { Ok(NoContent::EMPTY) } else { Err(missing(tag).into()) }
 }
 
@@ -79,7 +84,7 @@ fn full() -> Fault {
 /// `PUT /v2.0/{kind}/{id}/tags`.
 pub fn replace(ctx: &Ctx<'_>, state: &mut State, body: SetTags) -> Result<Success<Tags>, Halt> {
     let new = input::distinct("tags", body.tags)?;
-    let tags = with(ctx, &mut state.network, |tags| {
+    let tags = with(ctx, &mut state.network, rule::UPDATE_TAGS, |tags| {
         *tags = new;
         Ok(())
     })?;
@@ -93,7 +98,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<()>, Halt> {
         return Err(bad("Invalid input for tag. Reason: it has 1 to 255 characters.").into());
     }
 
-    with(ctx, &mut state.network, |tags| {
+    with(ctx, &mut state.network, rule::UPDATE_TAGS, |tags| {
         if tags.iter().all(|t| t != tag) {
             if tags.len() >= TAGS_MAX {
                 return Err(full());
@@ -108,7 +113,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<()>, Halt> {
 /// `DELETE /v2.0/{kind}/{id}/tags/{tag}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let tag = ctx.param("tag");
-    with(ctx, &mut state.network, |tags| {
+    with(ctx, &mut state.network, rule::DELETE_TAGS, |tags| {
         let at = tags.iter().position(|t| t == tag).ok_or_else(|| missing(tag))?;
         tags.remove(at);
         Ok(())
@@ -118,7 +123,7 @@ pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
 
 /// `DELETE /v2.0/{kind}/{id}/tags`.
 pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    with(ctx, &mut state.network, |tags| {
+    with(ctx, &mut state.network, rule::DELETE_TAGS, |tags| {
         tags.clear();
         Ok(())
     })?;

@@ -104,9 +104,9 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
             )?;
         }
 
-        routers::remove(all, &visibility, &router)?;
+        routers::remove(ctx, all, &router)?;
     }
 
-    network_deletion::remove(all, &visibility, &network)?;
+    network_deletion::remove(ctx, all, &network)?;
     Ok(NoContent::EMPTY)
 }

@@ -4,13 +4,14 @@ use crate::input::{self, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
-use crate::{dependents, ports, segments, subports};
+use crate::{dependents, policy as rule, ports, segments, subports};
 use cloud_api::network::ports::Status;
 use cloud_api::network::{Create, Resource, Update, trunks as api};
 use cloud_api::{NoContent, Success};
 use cloud_route::Deferred;
 use cloud_state::network::{Meta, Port, Tables, Trunk, TrunkRole, TrunksBy, Wire};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::rights::Rule;
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
@@ -21,12 +22,12 @@ pub fn find<'t>(all: &'t Tables, visibility: &Visibility, id: &str) -> Result<&'
 }
 
 /// The trunk that the path names, if it is not locked.
-fn enabled(ctx: &Ctx<'_>, all: &Tables) -> Result<Trunk, Fault> {
-    let trunk = find(all, &Visibility::of(ctx), ctx.param("id"))?;
+fn enabled(ctx: &Ctx<'_>, all: &Tables, rule: Rule) -> Result<Trunk, Fault> {
+    let trunk = find(all, &Visibility::of(ctx), ctx.param("id"))?.to_change(ctx, rule)?;
     if !trunk.up {
         return Err(fault(409, "TrunkDisabled", format!("Trunk {} is currently disabled.", trunk.id)));
     }
-    Ok(trunk.clone())
+    Ok(trunk)
 }
 
 fn shown(all: &Tables, trunk: &Trunk) -> api::Trunk {
@@ -68,13 +69,13 @@ pub fn list_subports(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Subpor
 }
 
 /// A port of the caller that is in no trunk.
-fn free_port(all: &Tables, visibility: &Visibility, id: &str) -> Result<Port, Fault> {
-    let p = ports::find_own(all, visibility, id)?;
+fn free_port(ctx: &Ctx<'_>, all: &Tables, id: &str) -> Result<Port, Fault> {
+    let p = ports::find(all, &Visibility::of(ctx), id)?.to_change(ctx, rule::UPDATE_PORT)?;
     if p.trunk.is_some() || p.is_own() {
         return Err(fault(409, "TrunkPortInUse", format!("Port {id} is in use by a trunk or a router.")));
     }
 
-    Ok(p.clone())
+    Ok(p)
 }
 
 /// The tag that a request gives a subport. `None`: that of its network.
@@ -97,15 +98,14 @@ fn chosen_tags(new: &[api::SubportSetting]) -> Result<Vec<Option<u16>>, Fault> {
 }
 
 fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSetting]) -> Result<(), Fault> {
-    let visibility = Visibility::of(ctx);
     let tags = chosen_tags(new)?;
-    let parent = all.ports.get(&trunk.parent).expect("a trunk goes with its parent").clone();
+    let parent = all.ports.get(&trunk.parent).expect("a trunk goes with its parent").for_cloud();
     let parent_mtu = all.networks.get(&parent.network).map_or(0, |n| n.mtu);
 
     let mut taken: BTreeSet<u16> =
         subports::of(all, &parent.id).filter_map(|p| Some(p.subport()?.1)).collect();
     for (subport, tag) in new.iter().zip(tags) {
-        let mut p = free_port(all, &visibility, &subport.port_id)?;
+        let mut p = free_port(ctx, all, &subport.port_id)?;
         if !p.device.is_empty() || !p.host.is_empty() {
             return Err(fault(409, "PortInUse", format!("Port {} is still in use.", p.id)));
         }
@@ -151,10 +151,10 @@ fn store(all: &mut Tables, trunk: Trunk) -> api::Trunk {
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewTrunk>) -> Creation<api::Trunk> {
     state.check_level(CloudLevel::V3, "trunks")?;
     let all = &mut state.network;
-    let visibility = Visibility::of(ctx);
+
     create_all(body, |new| {
         chosen_tags(&new.sub_ports)?;
-        let mut parent = free_port(all, &visibility, &new.port_id)?;
+        let mut parent = free_port(ctx, all, &new.port_id)?;
         let mut trunk = Trunk {
             id: ctx.new_uuid(),
             project: input::project(ctx, &new.owner)?,
@@ -178,7 +178,8 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::TrunkSettings>>,
 ) -> Shown<api::Trunk> {
-    let mut trunk = find(&state.network, &Visibility::of(ctx), ctx.param("id"))?.clone();
+    let mut trunk =
+        find(&state.network, &Visibility::of(ctx), ctx.param("id"))?.to_change(ctx, rule::UPDATE_TRUNK)?;
     let Update(new) = body.0?;
     rename(new.naming, &mut trunk.name, &mut trunk.meta);
     trunk.up = new.admin_state_up.unwrap_or(trunk.up);
@@ -188,7 +189,7 @@ pub fn update(
 
 /// `DELETE /v2.0/trunks/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let trunk = enabled(ctx, &state.network)?;
+    let trunk = enabled(ctx, &state.network, rule::DELETE_TRUNK)?;
     subports::dissolve(&mut state.network, &trunk.parent);
     Ok(NoContent::EMPTY)
 }
@@ -199,7 +200,7 @@ pub fn add_subports(
     state: &mut State,
     body: api::SubportSettings,
 ) -> Result<Success<api::Trunk>, Halt> {
-    let mut trunk = enabled(ctx, &state.network)?;
+    let mut trunk = enabled(ctx, &state.network, rule::ADD_SUBPORTS)?;
     add(ctx, &mut state.network, &trunk, &body.sub_ports)?;
     trunk.meta.touch(ctx.now);
     Ok(Success::new(store(&mut state.network, trunk)))
@@ -211,7 +212,7 @@ pub fn remove_subports(
     state: &mut State,
     body: api::SubportSettings,
 ) -> Result<Success<api::Trunk>, Halt> {
-    let mut trunk = enabled(ctx, &state.network)?;
+    let mut trunk = enabled(ctx, &state.network, rule::REMOVE_SUBPORTS)?;
     let all = &mut state.network;
     for api::SubportSetting { port_id, .. } in body.sub_ports {
         let found = all
@@ -220,7 +221,7 @@ pub fn remove_subports(
             .filter(|p| p.subport().is_some_and(|(parent, _)| *parent == trunk.parent));
         let message =
             || format!("SubPort on trunk {} with parent port {port_id} could not be found.", trunk.id);
-        let mut p = found.cloned().ok_or_else(|| fault(404, "SubPortNotFound", message()))?;
+        let mut p = found.map(Owned::for_cloud).ok_or_else(|| fault(404, "SubPortNotFound", message()))?;
         p.meta.touch(ctx.now);
         subports::release(all, p);
     }

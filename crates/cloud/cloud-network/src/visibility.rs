@@ -23,7 +23,7 @@ pub struct Visibility {
 impl Visibility {
     pub fn of(ctx: &Ctx<'_>) -> Visibility {
         let caller = ctx.caller();
-        Visibility { is_admin: caller.has("admin"), project: caller.project().unwrap_or_default().to_owned() }
+        Visibility { is_admin: caller.is_admin(), project: caller.project().unwrap_or_default().to_owned() }
     }
 
     /// His own, or he is an administrator.

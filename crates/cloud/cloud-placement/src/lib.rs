@@ -35,7 +35,6 @@ pub const SERVICE: Service = Service {
     microversions: Some(VERSIONS),
     routes: routes::ROUTES,
     absent: routes::ABSENT,
-    rules: routes::RULES,
     jobs: no_jobs,
     finished: none_finished,
 };

@@ -3,8 +3,8 @@
 use crate::providers::{self, fresh};
 use crate::resources::{CLASSES, TRAITS};
 use crate::{VERSIONS, candidates, filters};
-use cloud_state::rights::Grant::{Admin, Service, Token};
-use cloud_state::rights::{Rule, Target};
+use cloud_state::rights::Grant::{Admin, Service};
+use cloud_state::rights::{OWNER, Rule, Target};
 use cloud_state::service::May::{self, Everybody};
 use cloud_state::service::{Absent, Entry, change, read};
 use cloud_state::{Ctx, Halt, Reply, State};
@@ -14,15 +14,27 @@ use http_core::{Answer, Fault, Route};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// See [`cloud_state::rights`]. Stock lets only administrators and services in.
-pub const RULES: &[Rule] = &[("read", &[Admin, Service]), ("write", &[Admin, Service]), ("usages", &[Token])];
+fn refusal(rule: &str) -> Fault {
+    Fault::forbidden(format!("Policy does not allow placement:{rule} to be performed."))
+}
 
-fn none(_: &Ctx<'_>, _: &State) -> Target {
-    Target::default()
+cloud_state::rules! {
+    refusal;
+    READ = "read", &[Admin, Service];
+    WRITE = "write", &[Admin, Service];
+    USAGES = "usages", OWNER;
+}
+
+const fn under(rule: Rule) -> May {
+    May::Rule(rule, |_, _| Target::default())
+}
+
+fn queried_project(ctx: &Ctx<'_>, _: &State) -> Target {
+    Target { project: ctx.request.query("project_id"), ..Target::default() }
 }
 
 const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
-    read(path, May::Rule("read", none), run)
+    read(path, under(READ), run)
 }
 
 /// Allocations and inventories follow from servers and hosts. To take others would be a lie.
@@ -107,36 +119,27 @@ fn one_class(ctx: &Ctx<'_>, _: &State) -> Reply {
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, versions),
     get("/resource_providers", providers::list),
-    change(Post, "/resource_providers", May::Rule("write", none), view),
+    change(Post, "/resource_providers", under(WRITE), view),
     get("/resource_providers/{uuid}", providers::show),
-    change(Put, "/resource_providers/{uuid}", May::Rule("write", none), view),
-    change(Delete, "/resource_providers/{uuid}", May::Rule("write", none), view),
+    change(Put, "/resource_providers/{uuid}", under(WRITE), view),
+    change(Delete, "/resource_providers/{uuid}", under(WRITE), view),
     get("/resource_providers/{uuid}/inventories", providers::inventories),
-    change(Put, "/resource_providers/{uuid}/inventories", May::Rule("write", none), view),
+    change(Put, "/resource_providers/{uuid}/inventories", under(WRITE), view),
     get("/resource_providers/{uuid}/inventories/{class}", providers::inventory),
     get("/resource_providers/{uuid}/usages", providers::usages),
     get("/resource_providers/{uuid}/aggregates", providers::member_of),
-    change(Put, "/resource_providers/{uuid}/aggregates", May::Rule("write", none), view),
+    change(Put, "/resource_providers/{uuid}/aggregates", under(WRITE), view),
     get("/resource_providers/{uuid}/traits", providers::traits),
-    change(Put, "/resource_providers/{uuid}/traits", May::Rule("write", none), view),
+    change(Put, "/resource_providers/{uuid}/traits", under(WRITE), view),
     get("/resource_providers/{uuid}/allocations", providers::allocations),
     get("/allocations/{consumer}", providers::consumer),
-    change(Put, "/allocations/{consumer}", May::Rule("write", none), view),
-    change(Delete, "/allocations/{consumer}", May::Rule("write", none), view),
-    change(Post, "/allocations", May::Rule("write", none), view),
+    change(Put, "/allocations/{consumer}", under(WRITE), view),
+    change(Delete, "/allocations/{consumer}", under(WRITE), view),
+    change(Post, "/allocations", under(WRITE), view),
     get("/allocation_candidates", candidates::list),
-    read("/usages", May::Rule("usages", none), usages),
+    read("/usages", May::Rule(USAGES, queried_project), providers::total),
     get("/traits", traits),
     get("/traits/{name}", one_trait),
     get("/resource_classes", classes),
     get("/resource_classes/{name}", one_class),
 ];
-
-/// `GET /usages`: everybody sees his own project.
-fn usages(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let is_own = ctx.request.query("project_id").as_deref() == ctx.caller().project();
-    if !is_own && !ctx.caller().has("admin") {
-        return Err(Fault::forbidden("You are not authorized to see the usages of this project.").into());
-    }
-    providers::total(ctx, state)
-}

@@ -3,7 +3,7 @@
 use cloud_api::compute::proxies::OffsetQuery;
 use cloud_api::is_uuid;
 use cloud_state::service::{Entry, May, Run};
-use cloud_state::{Ctx, Halt, Reply, Service, State, rights};
+use cloud_state::{Ctx, Halt, Reply, Service, State};
 use http_core::{Fault, Found, Method, Request, find};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -131,9 +131,10 @@ impl Call {
 
         let Entry { may, run, .. } = route.entry;
         if let May::Rule(rule, target) = may
-            && !rights::allows(service.rules, rule, inner.caller(), &target(&inner, state))
+            && !rule.admits(inner.caller(), &target(&inner, state))
         {
-            return Err(Fault::forbidden(format!("Policy doesn't allow {rule} to be performed.")).into());
+            let message = format!("Policy doesn't allow {} to be performed.", rule.name);
+            return Err(Fault::forbidden(message).into());
         }
 
         Ok(Body(handler(&inner, run).map_err(as_novas)?.value()))

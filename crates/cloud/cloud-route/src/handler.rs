@@ -73,7 +73,7 @@ impl<R, B: Parse<Value = B>, O: Output> Act<R, B, O> {
 
 /// The callers that a rule allows, whatever the request is about.
 pub const fn under(rule: Rule) -> May {
-    May::Rule(rule.0, |_, _| Target::default())
+    May::Rule(rule, |_, _| Target::default())
 }
 
 /// Lets [`route!`](crate::route) take a [`Rule`] or a [`May`]: a constant cannot call `Into`.

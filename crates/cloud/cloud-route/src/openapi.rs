@@ -83,7 +83,7 @@ fn operation(route: &Route<Entry>, signatures: &[Signature]) -> Json {
     let mut operation = json!({"x-typed": is_typed});
     match route.entry.may {
         May::Everybody => operation["security"] = json!([]),
-        May::Rule(rule, _) => operation["x-rule"] = rule.into(),
+        May::Rule(rule, _) => operation["x-rule"] = rule.name.into(),
     }
 
     if let Some(query) = signatures.iter().find_map(|s| s.query.as_ref()) {

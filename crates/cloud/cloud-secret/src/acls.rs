@@ -1,13 +1,13 @@
 //! The ACL of a secret or a container: further users who may read it, and whether its project may.
 
-use crate::entity::{of_path, store, url};
-use crate::policy::Access;
+use crate::entity::{of_path, store, to_change, url};
+use crate::policy;
 use cloud_api::{Success, secret as api};
 use cloud_state::key_manager::{Acl, Details};
 use cloud_state::{Ctx, Halt, State};
 
 pub fn show<T: Details>(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Acl>, Halt> {
-    let acl = of_path::<T>(ctx, state, Access::Manage)?.acl.as_ref();
+    let acl = of_path::<T>(ctx, state, policy::MANAGE)?.acl.as_ref();
     let read = api::ReadAcl {
         project_access: acl.is_none_or(|acl| acl.has_project_access),
         users: acl.map(|acl| acl.users.clone()),
@@ -24,7 +24,7 @@ fn set<T: Details>(
     new: Option<api::AclSettings>,
     keeps: bool,
 ) -> Result<Success<api::AclSet>, Halt> {
-    let mut entity = of_path::<T>(ctx, state, Access::Manage)?.clone();
+    let mut entity = to_change::<T>(ctx, state, policy::MANAGE)?;
     let created = entity.acl.as_ref().map_or(ctx.now.into(), |acl| acl.created);
     let kept = entity.acl.take().filter(|_| keeps);
 

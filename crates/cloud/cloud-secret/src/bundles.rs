@@ -1,7 +1,7 @@
 //! [`bundle`]: what a load balancer's reference to a secret or a container stands for.
 
 use crate::entity::{find, id_in};
-use crate::policy::Access;
+use crate::policy;
 use cloud_api::secret::ContainerType;
 use cloud_state::key_manager::{Container, Payload, Secret};
 use cloud_state::{Ctx, State};
@@ -21,13 +21,13 @@ pub enum Purpose {
 }
 
 fn payload(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Vec<u8>, Fault> {
-    let secret = find::<Secret>(ctx, state, id, Access::Decrypt)?;
+    let secret = find::<Secret>(ctx, state, id, policy::DECRYPT)?;
     let bytes = secret.details.payload.as_ref().map(Payload::bytes);
     bytes.ok_or_else(|| Fault::not_found(format!("Secret {id} has no payload.")))
 }
 
 fn of_container(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Identity, Fault> {
-    let container = &find::<Container>(ctx, state, id, Access::Show)?.details;
+    let container = &find::<Container>(ctx, state, id, policy::SHOW)?.details;
     let part = |name: &str| {
         let contained = container.secrets.iter().find(|one| one.name.as_deref() == Some(name));
         let bytes = contained.map(|one| payload(ctx, state, &one.secret)).transpose();

@@ -1,11 +1,11 @@
 //! Consumers: notes of who uses a secret or a container. Whoever may see it may add one.
 
-use crate::entity::{of_path, standard, store};
-use crate::policy::{self, Access};
+use crate::entity::{of_path, standard, store, to_change};
+use crate::policy;
 use crate::{containers, pages, quotas, secrets};
 use cloud_api::{Success, secret as api};
 use cloud_route::Query;
-use cloud_state::key_manager::{By, Consumer, ConsumerName, Container, Details, Entity, Secret};
+use cloud_state::key_manager::{By, Consumer, ConsumerName, Container, Details, Secret};
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
 
@@ -31,10 +31,10 @@ fn container_user(named: api::NamedContainerConsumer) -> ConsumerName {
 }
 
 /// To add one twice changes nothing.
-fn add<T: Details>(ctx: &Ctx<'_>, state: &mut State, user: ConsumerName) -> Result<Entity<T>, Fault> {
-    let mut entity = of_path::<T>(ctx, state, Access::Show)?.clone();
+fn add<T: Details>(ctx: &Ctx<'_>, state: &mut State, user: ConsumerName) -> Result<(), Fault> {
+    let mut entity = to_change::<T>(ctx, state, policy::SHOW)?;
     if entity.consumers.iter().any(|consumer| consumer.user == user) {
-        return Ok(entity);
+        return Ok(());
     }
 
     if entity.consumers.len() >= CONSUMERS_MAX {
@@ -52,13 +52,13 @@ fn add<T: Details>(ctx: &Ctx<'_>, state: &mut State, user: ConsumerName) -> Resu
         created: ctx.now.into(),
         user,
     });
-    store(state, entity.clone());
-    Ok(entity)
+    store(state, entity);
+    Ok(())
 }
 
 /// Its own project may remove it, and that of the entity.
-fn remove<T: Details>(ctx: &Ctx<'_>, state: &mut State, user: &ConsumerName) -> Result<Entity<T>, Fault> {
-    let mut entity = of_path::<T>(ctx, state, Access::Show)?.clone();
+fn remove<T: Details>(ctx: &Ctx<'_>, state: &mut State, user: &ConsumerName) -> Result<(), Fault> {
+    let mut entity = to_change::<T>(ctx, state, policy::SHOW)?;
     let position = entity.consumers.iter().position(|consumer| consumer.user == *user);
     let removed = entity.consumers.remove(position.ok_or_else(|| Fault::not_found("Consumer not found."))?);
 
@@ -66,8 +66,8 @@ fn remove<T: Details>(ctx: &Ctx<'_>, state: &mut State, user: &ConsumerName) -> 
     if project != removed.project && project != entity.project {
         return Err(policy::denied());
     }
-    store(state, entity.clone());
-    Ok(entity)
+    store(state, entity);
+    Ok(())
 }
 
 fn page<'s, T: Details>(
@@ -75,7 +75,7 @@ fn page<'s, T: Details>(
     state: &'s State,
     window: &api::Window,
 ) -> Result<(Vec<&'s Consumer>, api::Pages), Fault> {
-    let all: Vec<&Consumer> = of_path::<T>(ctx, state, Access::Show)?.consumers.iter().collect();
+    let all: Vec<&Consumer> = of_path::<T>(ctx, state, policy::SHOW)?.consumers.iter().collect();
     pages::cut(ctx, window, all, |consumer| &consumer.user.resource)
 }
 
@@ -93,7 +93,8 @@ pub fn add_to_secret(
     state: &mut State,
     named: api::NamedSecretConsumer,
 ) -> Result<Success<api::Secret>, Halt> {
-    Ok(Success::new(secrets::view(ctx, &add(ctx, state, secret_user(named))?)))
+    add::<Secret>(ctx, state, secret_user(named))?;
+    Ok(Success::new(secrets::view(ctx, of_path(ctx, state, policy::SHOW)?)))
 }
 
 pub fn remove_from_secret(
@@ -101,7 +102,8 @@ pub fn remove_from_secret(
     state: &mut State,
     named: api::NamedSecretConsumer,
 ) -> Result<Success<api::Secret>, Halt> {
-    Ok(Success::new(secrets::view(ctx, &remove(ctx, state, &secret_user(named))?)))
+    remove::<Secret>(ctx, state, &secret_user(named))?;
+    Ok(Success::new(secrets::view(ctx, of_path(ctx, state, policy::SHOW)?)))
 }
 
 pub fn list_of_container(
@@ -122,7 +124,8 @@ pub fn add_to_container(
     state: &mut State,
     named: api::NamedContainerConsumer,
 ) -> Result<Success<api::Container>, Halt> {
-    Ok(Success::new(containers::view(ctx, &add(ctx, state, container_user(named))?)))
+    add::<Container>(ctx, state, container_user(named))?;
+    Ok(Success::new(containers::view(ctx, of_path(ctx, state, policy::SHOW)?)))
 }
 
 pub fn remove_from_container(
@@ -130,5 +133,6 @@ pub fn remove_from_container(
     state: &mut State,
     named: api::NamedContainerConsumer,
 ) -> Result<Success<api::Container>, Halt> {
-    Ok(Success::new(containers::view(ctx, &remove(ctx, state, &container_user(named))?)))
+    remove::<Container>(ctx, state, &container_user(named))?;
+    Ok(Success::new(containers::view(ctx, of_path(ctx, state, policy::SHOW)?)))
 }

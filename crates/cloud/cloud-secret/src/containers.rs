@@ -1,7 +1,7 @@
 //! Containers: secrets of one project under names, such as a certificate with its key.
 
 use crate::entity::{self, id_in, of_path, standard, store, url};
-use crate::policy::{self, Access};
+use crate::policy;
 use crate::{consumers, pages};
 use cloud_api::secret::{self as api, CONTAINED_MAX, ContainerType};
 use cloud_api::{Created, NoContent, Success};
@@ -33,7 +33,7 @@ fn entry(named: api::NamedSecret) -> Contained {
 
 /// A container gives no right to its secrets. Still it takes only those of its own project.
 fn check_secret(ctx: &Ctx<'_>, state: &State, new: &Contained) -> Result<(), Fault> {
-    let secret = entity::find::<Secret>(ctx, state, &new.secret, Access::Show)?;
+    let secret = entity::find::<Secret>(ctx, state, &new.secret, policy::SHOW)?;
     if secret.project == policy::project(ctx)? { Ok(()) } else { Err(policy::denied()) }
 }
 
@@ -83,7 +83,7 @@ pub fn create(
 }
 
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Container>, Halt> {
-    Ok(Success::new(view(ctx, of_path(ctx, state, Access::Show)?)))
+    Ok(Success::new(view(ctx, of_path(ctx, state, policy::SHOW)?)))
 }
 
 pub fn list(
@@ -103,12 +103,12 @@ pub fn list(
 }
 
 /// The one in the path, for a change of its secrets.
-fn to_change(ctx: &Ctx<'_>, state: &State) -> Result<Entity<Container>, Fault> {
-    let container = of_path::<Container>(ctx, state, Access::Manage)?;
+fn generic(ctx: &Ctx<'_>, state: &State) -> Result<Entity<Container>, Fault> {
+    let container = entity::to_change::<Container>(ctx, state, policy::MANAGE)?;
     if container.details.kind != ContainerType::Generic.as_str() {
         return Err(Fault::bad_request("Only 'generic' containers can be modified."));
     }
-    Ok(Entity { updated: ctx.now.into(), ..container.clone() })
+    Ok(Entity { updated: ctx.now.into(), ..container })
 }
 
 pub fn add_secret(
@@ -116,7 +116,7 @@ pub fn add_secret(
     state: &mut State,
     named: api::NamedSecret,
 ) -> Result<Created<api::ContainerCreated>, Halt> {
-    let mut container = to_change(ctx, state)?;
+    let mut container = generic(ctx, state)?;
     let new = entry(named);
     check_secret(ctx, state, &new)?;
 
@@ -133,7 +133,7 @@ pub fn add_secret(
 }
 
 pub fn remove_secret(ctx: &Ctx<'_>, state: &mut State, named: api::NamedSecret) -> Result<NoContent, Halt> {
-    let mut container = to_change(ctx, state)?;
+    let mut container = generic(ctx, state)?;
     let old = entry(named);
 
     let secrets = &mut container.details.secrets;

@@ -1,10 +1,11 @@
 //! What secrets and containers share: finding, making and removing one.
 
-use crate::policy::{self, Access};
+use crate::policy;
 use crate::quotas;
 use cloud_api::{NoContent, secret as api};
 use cloud_state::key_manager::{By, Details, Entity};
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::rights::Rule;
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 use types::Utime;
@@ -28,30 +29,38 @@ fn has_expired<T>(entity: &Entity<T>, now: Utime) -> bool {
 }
 
 /// One that has expired is gone at once, though its record waits for [`housekeeping`].
+fn current<'s, T: Details>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Entity<T>, Fault> {
+    let entity = T::table(&state.key_manager).get(id).filter(|entity| !has_expired(entity, ctx.now));
+    entity.ok_or_else(|| Fault::not_found(format!("{} {id:.64} not found.", T::TITLE)))
+}
+
+/// One that the rule lets the caller see.
 pub fn find<'s, T: Details>(
     ctx: &Ctx<'_>,
     state: &'s State,
     id: &str,
-    access: Access,
+    rule: Rule,
 ) -> Result<&'s Entity<T>, Fault> {
-    let entity = T::table(&state.key_manager).get(id).filter(|entity| !has_expired(entity, ctx.now));
-    let entity = entity.ok_or_else(|| Fault::not_found(format!("{} {id:.64} not found.", T::TITLE)))?;
-    if policy::allows(ctx, entity, access) { Ok(entity) } else { Err(policy::denied()) }
+    let entity = current(ctx, state, id)?;
+    rule.check_on(ctx, &entity.target())?;
+    Ok(entity)
 }
 
 /// The one in the path.
-pub fn of_path<'s, T: Details>(
-    ctx: &Ctx<'_>,
-    state: &'s State,
-    access: Access,
-) -> Result<&'s Entity<T>, Fault> {
-    find(ctx, state, ctx.param("id"), access)
+pub fn of_path<'s, T: Details>(ctx: &Ctx<'_>, state: &'s State, rule: Rule) -> Result<&'s Entity<T>, Fault> {
+    find(ctx, state, ctx.param("id"), rule)
+}
+
+/// The one in the path, to change or to delete.
+pub fn to_change<T: Details>(ctx: &Ctx<'_>, state: &State, rule: Rule) -> Result<Entity<T>, Fault> {
+    current(ctx, state, ctx.param("id"))?.to_change(ctx, rule)
 }
 
 /// Those under an index key that the caller may see, the oldest first.
 pub fn visible<'s, T: Details>(ctx: &Ctx<'_>, state: &'s State, key: By<'_>) -> Vec<&'s Entity<T>> {
     let all = T::table(&state.key_manager).by(key);
-    all.filter(|entity| !has_expired(entity, ctx.now) && policy::allows(ctx, entity, Access::Show)).collect()
+    let is_shown = |entity: &Entity<T>| policy::SHOW.admits(ctx.caller(), &entity.target());
+    all.filter(|entity| !has_expired(entity, ctx.now) && is_shown(entity)).collect()
 }
 
 /// One of the caller's project, which is within its quota and not stored yet.
@@ -85,8 +94,8 @@ pub fn store<T: Details>(state: &mut State, entity: Entity<T>) {
 }
 
 pub fn delete<T: Details>(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    of_path::<T>(ctx, state, Access::Manage)?;
-    T::table_mut(&mut state.key_manager).remove(ctx.param("id"));
+    let entity = to_change::<T>(ctx, state, policy::MANAGE)?;
+    T::table_mut(&mut state.key_manager).delete(entity);
     Ok(NoContent::EMPTY)
 }
 
@@ -95,7 +104,7 @@ pub fn housekeeping(state: &mut State, now: Utime) {
     let secrets = &mut state.key_manager.secrets;
     let expired = secrets.by(By::Expiration).take_while(|secret| has_expired(secret, now));
     for id in expired.map(|secret| secret.id.clone()).collect::<Vec<_>>() {
-        secrets.remove(&id);
+        secrets.remove_for_cloud(&id);
     }
 }
 
@@ -104,8 +113,8 @@ pub fn follow_projects(state: &mut State) {
     let projects = &state.identity.projects;
     for project in projects.changed_keys().filter(|id| projects.get(id).is_none()) {
         let all = &mut state.key_manager;
-        all.secrets.remove_by(By::Project(project));
-        all.containers.remove_by(By::Project(project));
+        all.secrets.remove_by_for_cloud(By::Project(project));
+        all.containers.remove_by_for_cloud(By::Project(project));
         all.quotas.remove(project);
     }
 }

@@ -48,7 +48,6 @@ pub const SERVICE: Service = Service {
     microversions: Some(VERSIONS),
     routes: routes::ROUTES,
     absent: routes::ABSENT,
-    rules: policy::RULES,
     jobs: no_jobs,
     finished: none_finished,
 };

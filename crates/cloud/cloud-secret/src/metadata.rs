@@ -1,7 +1,7 @@
 //! A secret's metadata: keys and values of its user.
 
-use crate::entity::{of_path, store, url};
-use crate::policy::Access;
+use crate::entity::{of_path, store, to_change, url};
+use crate::policy;
 use cloud_api::secret::{self as api, METADATA_MAX};
 use cloud_api::{Created, NoContent, Success};
 use cloud_state::key_manager::Secret;
@@ -26,7 +26,7 @@ fn change<R>(
     state: &mut State,
     edit: impl FnOnce(&mut BTreeMap<String, String>) -> Result<R, Fault>,
 ) -> Result<R, Fault> {
-    let mut secret = of_path::<Secret>(ctx, state, Access::Manage)?.clone();
+    let mut secret = to_change::<Secret>(ctx, state, policy::MANAGE)?;
     let result = edit(&mut secret.details.metadata)?;
     if secret.details.metadata.len() > METADATA_MAX {
         return Err(Fault::bad_request(format!("A secret has at most {METADATA_MAX} keys of metadata.")));
@@ -49,7 +49,7 @@ fn insert_new(all: &mut BTreeMap<String, String>, key: &str, value: String) -> R
 }
 
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Metadata>, Halt> {
-    let metadata = of_path::<Secret>(ctx, state, Access::Show)?.details.metadata.clone();
+    let metadata = of_path::<Secret>(ctx, state, policy::SHOW)?.details.metadata.clone();
     Ok(Success::new(api::Metadata { metadata }))
 }
 
@@ -76,7 +76,7 @@ pub fn add(
 }
 
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Metadatum>, Halt> {
-    let all = &of_path::<Secret>(ctx, state, Access::Show)?.details.metadata;
+    let all = &of_path::<Secret>(ctx, state, policy::SHOW)?.details.metadata;
     let key = checked_key(ctx.param("key"))?;
     let value = all.get(&key).ok_or_else(missing)?.clone();
     Ok(Success::new(api::Metadatum { key, value }))

@@ -1,7 +1,7 @@
 //! The bytes of a secret: as a part of JSON, and as a body of their own. No message quotes them.
 
-use crate::entity::{of_path, store};
-use crate::policy::Access;
+use crate::entity::{of_path, store, to_change};
+use crate::policy;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cloud_api::{Minor, NoContent, secret as api};
@@ -116,7 +116,7 @@ impl Output for Download {
 }
 
 pub fn put(ctx: &Ctx<'_>, state: &mut State, Upload(payload): Upload) -> Result<NoContent, Halt> {
-    let mut secret = of_path::<Secret>(ctx, state, Access::Manage)?.clone();
+    let mut secret = to_change::<Secret>(ctx, state, policy::MANAGE)?;
     if secret.details.payload.replace(payload).is_some() {
         return Err(Fault::conflict("Secret already has data, cannot modify it.").into());
     }
@@ -127,7 +127,7 @@ pub fn put(ctx: &Ctx<'_>, state: &mut State, Upload(payload): Upload) -> Result<
 }
 
 pub fn get(ctx: &Ctx<'_>, state: &State) -> Result<Download, Halt> {
-    let secret = of_path::<Secret>(ctx, state, Access::Decrypt)?;
+    let secret = of_path::<Secret>(ctx, state, policy::DECRYPT)?;
     let payload =
         secret.details.payload.as_ref().ok_or_else(|| Fault::not_found("The secret has no payload."))?;
 

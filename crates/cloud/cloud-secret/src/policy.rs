@@ -2,45 +2,46 @@
 //! token is for, and another project's secret answers 403.
 
 use cloud_state::Ctx;
-use cloud_state::key_manager::Entity;
-use cloud_state::rights::Grant::{Admin, Token};
-use cloud_state::rights::{Rule, only_reads};
+use cloud_state::identity::Caller;
+use cloud_state::rights::Grant::If;
+use cloud_state::rights::{ADMIN, ANYBODY, Target, only_reads};
 use http_core::Fault;
-
-/// An ACL can admit any user, so each handler then checks the [`Access`] to its entity.
-pub const USE: Rule = ("key-manager:use", &[Token]);
-pub const QUOTAS: Rule = ("key-manager:quotas", &[Admin]);
-
-pub const RULES: &[Rule] = &[USE, QUOTAS];
-
-#[derive(Clone, Copy)]
-pub enum Access {
-    /// To see all of it but its payload.
-    Show,
-    /// To get its payload.
-    Decrypt,
-    /// To change or delete it, and to see its ACL.
-    Manage,
-}
 
 pub fn denied() -> Fault {
     Fault::forbidden("The request is not allowed. Review your user's rights in the project.")
 }
 
-pub fn allows<T>(ctx: &Ctx<'_>, entity: &Entity<T>, access: Access) -> bool {
-    let caller = ctx.caller();
-    let user = &caller.token.user;
-    let is_listed = entity.acl.as_ref().is_some_and(|acl| acl.users.contains(user));
+fn refusal(_: &str) -> Fault {
+    denied()
+}
 
-    let is_private = entity.acl.as_ref().is_some_and(|acl| !acl.has_project_access);
-    let is_in_project = caller.project() == Some(entity.project.as_str());
-    let is_owner = is_in_project && (!is_private || entity.creator == *user || caller.has("admin"));
+fn is_listed(caller: &Caller, target: &Target) -> bool {
+    target.readers.contains(&caller.token.user)
+}
 
-    match access {
-        Access::Show => is_owner || is_listed,
-        Access::Decrypt => is_owner && !only_reads(caller) || is_listed,
-        Access::Manage => is_owner,
-    }
+/// An ACL can shut out all of the project but the creator and the administrators.
+fn is_owner(caller: &Caller, target: &Target) -> bool {
+    let is_in_project = caller.project().is_some() && caller.project() == target.project.as_deref();
+
+    let is_creator = target.user.as_ref() == Some(&caller.token.user);
+    is_in_project && (!target.is_private || is_creator || caller.is_admin())
+}
+
+fn is_writing_owner(caller: &Caller, target: &Target) -> bool {
+    is_owner(caller, target) && !only_reads(caller)
+}
+
+cloud_state::rules! {
+    refusal;
+    /// An ACL can admit any user, so each handler then checks one of the other rules on its entity.
+    USE = "key-manager:use", ANYBODY;
+    QUOTAS = "key-manager:quotas", ADMIN;
+    /// To see all of an entity but its payload, and to be its consumer.
+    SHOW = "key-manager:show", &[If(is_owner), If(is_listed)];
+    /// To get its payload.
+    DECRYPT = "key-manager:decrypt", &[If(is_writing_owner), If(is_listed)];
+    /// To change or delete it, and to see its ACL.
+    MANAGE = "key-manager:manage", &[If(is_owner)];
 }
 
 /// The project that the caller's token is for.

@@ -1,7 +1,7 @@
 //! Secrets: making, showing and listing them.
 
 use crate::entity::{self, of_path, standard, url};
-use crate::policy::{self, Access};
+use crate::policy;
 use crate::{consumers, pages, payloads};
 use cloud_api::secret::{self as api, SecretType};
 use cloud_api::{Created, Success};
@@ -57,7 +57,7 @@ pub fn create(
 }
 
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Secret>, Halt> {
-    let secret = of_path(ctx, state, Access::Show)?;
+    let secret = of_path(ctx, state, policy::SHOW)?;
 
     // Barbican still answers such a request with the payload, but has deprecated that.
     if payloads::accepted_type(ctx).is_some() {

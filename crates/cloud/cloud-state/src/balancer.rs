@@ -3,6 +3,7 @@
 use crate::Timestamp;
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::{Migration, Row};
 use core::net::IpAddr;
 use hostnet_core::balancer::settings::Pem;
@@ -36,23 +37,30 @@ crate::table::tables! {
     }
 }
 
-/// A balancer, or a part of one.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Resource<T> {
-    pub id: String,
-    pub project: String,
-    pub balancer: String,
-    /// The pool of a member or monitor, the listener of a policy, the policy of a rule; else the balancer.
-    pub parent: String,
-    pub name: String,
-    pub description: String,
-    pub tags: Vec<String>,
-    pub is_up: bool,
-    pub created: Timestamp,
-    pub updated: Timestamp,
-    /// The balancer's revisions that brought it, and its last change.
-    pub revisions: [u64; 2],
-    pub settings: T,
+owned! {
+    /// A balancer, or a part of one.
+    #[derive(Serialize, Deserialize, Debug, PartialEq, Eq)]
+    pub struct Resource<T> {
+        pub id: String,
+        pub project: String,
+        pub balancer: String,
+        /// The pool of a member or monitor, the listener of a policy, the policy of a rule; else the
+        /// balancer.
+        pub parent: String,
+        pub name: String,
+        pub description: String,
+        pub tags: Vec<String>,
+        pub is_up: bool,
+        pub created: Timestamp,
+        pub updated: Timestamp,
+        /// The balancer's revisions that brought it, and its last change.
+        pub revisions: [u64; 2],
+        pub settings: T,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 /// The settings of one kind of [`Resource`].

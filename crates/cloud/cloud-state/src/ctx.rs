@@ -130,7 +130,7 @@ impl Ctx<'_> {
     /// The query's `is_public`, for flavors and volume types; `None` is both kinds. Only an administrator's
     /// counts: all others get what they may use.
     pub fn public_filter(&self) -> Result<Option<bool>, Fault> {
-        match self.request.query("is_public").filter(|_| self.caller().has("admin")) {
+        match self.request.query("is_public").filter(|_| self.caller().is_admin()) {
             None => Ok(Some(true)),
             Some(text) if text.eq_ignore_ascii_case("none") => Ok(None),
             Some(_) => self.request.boolean("is_public"),

@@ -2,6 +2,7 @@
 
 use crate::Timestamp;
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::{Row, Table};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -20,21 +21,32 @@ crate::table::tables! {
     }
 }
 
-/// A secret or a container.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Entity<T> {
-    pub id: String,
-    pub project: String,
-    /// A user's id.
-    pub creator: String,
-    pub name: Option<String>,
-    pub created: Timestamp,
-    pub updated: Timestamp,
-    /// Only a secret has one.
-    pub expiration: Option<Timestamp>,
-    pub acl: Option<Acl>,
-    pub consumers: Vec<Consumer>,
-    pub details: T,
+owned! {
+    /// A secret or a container.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Entity<T> {
+        pub id: String,
+        pub project: String,
+        /// A user's id.
+        pub creator: String,
+        pub name: Option<String>,
+        pub created: Timestamp,
+        pub updated: Timestamp,
+        /// Only a secret has one.
+        pub expiration: Option<Timestamp>,
+        pub acl: Option<Acl>,
+        pub consumers: Vec<Consumer>,
+        pub details: T,
+    }
+
+    fn target(&self) -> Target {
+        Target {
+            user: Some(self.creator.clone()),
+            readers: self.acl.iter().flat_map(|acl| acl.users.clone()).collect(),
+            is_private: self.acl.as_ref().is_some_and(|acl| !acl.has_project_access),
+            ..Target::project(&self.project)
+        }
+    }
 }
 
 /// What only one kind of [`Entity`] has.

@@ -11,6 +11,7 @@
 //! - [`holders`]: who relies on a disk or an image, and so keeps an action from destroying it.
 //! - [`feed`]: what a commit has changed, and whom that concerns.
 //! - [`service`]: what a service declares. [`rights`]: its rules. [`jobs`]: its work outside of the state.
+//! - [`Owned`], [`ToChange`]: the records that a request changes only under a rule.
 //! - [`Ctx`]: what a handler knows besides the state: the request, the caller, the time and new ids.
 
 mod announced;
@@ -30,6 +31,7 @@ mod lookup;
 pub mod members;
 pub mod metrics;
 pub mod network;
+mod owned;
 mod records;
 pub mod rights;
 pub mod secrets;
@@ -45,6 +47,8 @@ mod work;
 pub use announced::Announced;
 pub use ctx::{Ctx, Halt, Reply, uuid_of};
 pub use local_state::{Ceph, HostFailure, LocalState, Options};
+pub use owned::Owned;
+pub use rights::ToChange;
 pub use service::Service;
 pub use state::State;
 pub use timestamp::Timestamp;

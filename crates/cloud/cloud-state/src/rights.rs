@@ -1,12 +1,17 @@
-//! Rights: rules, and the callers that they allow something. A service has one table of [`Rule`]s; everything
-//! is refused unless a rule allows it.
+//! Rights: rules, and the callers that they allow something. A service declares its [`Rule`]s in one file;
+//! everything is refused unless a rule allows it.
 //!
 //! The rules are those of stock's Zed as it comes, where whoever has the role `admin` anywhere is an
 //! administrator everywhere. [`RoleOptions`] confines that role, by default in a cloud that release 0.6 or a
 //! later one has made.
 
+use crate::ctx::Ctx;
 use crate::identity::{Actor, Assignment, AssignmentTarget, Caller, RolesBy, Scope, Tables};
+use crate::owned::Owned;
+use http_core::Fault;
 use http_core::query::parse_bool;
+
+pub use crate::owned::Target;
 
 /// The options of scoped roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,10 +94,10 @@ impl RoleOptions {
         }
     }
 
-    /// Makes the `admin` of any other project or domain a member there. All rules and handlers ask
-    /// [`Caller::has`], so none of them needs to know this option.
+    /// Makes the `admin` of any other project or domain a member there. All rules ask the [`Caller`] for its
+    /// roles, so none of them needs to know this option.
     pub fn confine(&self, all: &Tables, mut caller: Caller) -> Caller {
-        if caller.has("admin") && self.confines_admin(all) && !self.has_cloud_scope(all, &caller) {
+        if caller.is_admin() && self.confines_admin(all) && !self.has_cloud_scope(all, &caller) {
             caller.role_names.remove("admin");
             caller.role_names.extend(["member".to_owned(), "reader".to_owned()]);
         }
@@ -115,19 +120,8 @@ fn is_system_admin(all: &Tables, user: &str) -> bool {
     all.roles.by(RolesBy::Name(None, "admin")).any(|admin| roles.contains(&admin.id))
 }
 
-/// The resources that a request is about, as far as rights go.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Target {
-    /// The user that it is about, or who owns the resource.
-    pub user: Option<String>,
-    /// The project that it is about, or that owns the resource.
-    pub project: Option<String>,
-    /// The domains of all resources that it is about.
-    pub domains: Vec<String>,
-}
-
 /// One way to be allowed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Grant {
     /// Any valid token.
     Token,
@@ -141,37 +135,106 @@ pub enum Grant {
     DomainReader,
     /// A token for the project.
     InProject,
+    /// A token for the project that owns what the resource lies in.
+    InParentProject,
     /// A token for the domain, or for a project in it.
     InDomain,
     /// The user himself.
     Owner,
     /// Role `service`, which services have for each other.
     Service,
+    /// A condition that only one service has.
+    If(fn(&Caller, &Target) -> bool),
 }
 
-/// A name, as messages show it, and all ways to be allowed.
-pub type Rule = (&'static str, &'static [Grant]);
+/// The grants of a rule for administrators.
+pub const ADMIN: &[Grant] = &[Grant::Admin];
+/// Those of a rule for the project that owns the resource.
+pub const OWNER: &[Grant] = &[Grant::Admin, Grant::InProject];
+/// Those of a rule for any valid token.
+pub const ANYBODY: &[Grant] = &[Grant::Token];
+
+/// A right, and all ways to have it.
+#[derive(Clone, Copy, Debug)]
+pub struct Rule {
+    /// Stock's name for it, where stock has the same rule.
+    pub name: &'static str,
+    pub grants: &'static [Grant],
+    /// Its service's answer to others, from the name.
+    pub refusal: fn(&str) -> Fault,
+}
+
+impl Rule {
+    /// True if one of its grants fits.
+    pub fn admits(self, caller: &Caller, target: &Target) -> bool {
+        self.grants.iter().any(|grant| grant.allows(caller, target))
+    }
+
+    /// True if it admits the request's caller, whatever the request is about.
+    pub fn allows(self, ctx: &Ctx<'_>) -> bool {
+        self.admits(ctx.caller(), &Target::default())
+    }
+
+    /// Refuses the callers that it does not admit to this target.
+    pub fn check_on(self, ctx: &Ctx<'_>, target: &Target) -> Result<(), Fault> {
+        if self.admits(ctx.caller(), target) { Ok(()) } else { Err((self.refusal)(self.name)) }
+    }
+
+    /// The same for a request that is about nobody's resources.
+    pub fn check(self, ctx: &Ctx<'_>) -> Result<(), Fault> {
+        self.check_on(ctx, &Target::default())
+    }
+}
+
+/// The step from an [`Owned`] record that a caller sees to one that the caller may change or delete.
+pub trait ToChange: Owned {
+    /// A copy, if the rule allows that.
+    fn to_change(&self, ctx: &Ctx<'_>, rule: Rule) -> Result<Self, Fault> {
+        rule.check_on(ctx, &self.target())?;
+        Ok(self.for_cloud())
+    }
+
+    /// The same for a rule that also looks at what the record lies in.
+    fn to_change_in(&self, parent: &impl Owned, ctx: &Ctx<'_>, rule: Rule) -> Result<Self, Fault> {
+        rule.check_on(ctx, &Target { parent_project: parent.target().project, ..self.target() })?;
+        Ok(self.for_cloud())
+    }
+}
+
+impl<R: Owned> ToChange for R {}
+
+/// Declares a service's rules: first its [`Rule::refusal`], then `CONSTANT = "name", grants;` for each.
+#[macro_export]
+macro_rules! rules {
+    ($refusal:path; $($(#[$doc:meta])* $constant:ident = $name:literal, $grants:expr;)*) => {
+        $(
+            $(#[$doc])*
+            pub const $constant: $crate::rights::Rule =
+                $crate::rights::Rule { name: $name, grants: $grants, refusal: $refusal };
+        )*
+    };
+}
 
 impl Grant {
-    /// True when it allows this.
-    pub fn allows(self, caller: &Caller, target: &Target) -> bool {
+    fn allows(self, caller: &Caller, target: &Target) -> bool {
         let scope = &caller.token.scope;
         let is_system = *scope == Scope::System;
+        let is_for = |project: &Option<String>| project.is_some() && caller.project() == project.as_deref();
 
         // (Without a domain there is nothing that it could be equal to.)
         let all_in = |domain: &str| !target.domains.is_empty() && target.domains.iter().all(|d| d == domain);
         match self {
             Grant::Token => true,
-            Grant::Admin => caller.has("admin"),
+            Grant::Admin => caller.is_admin(),
             Grant::SystemReader => is_system && caller.has("reader"),
-            Grant::SystemAdmin => is_system && caller.has("admin"),
+            Grant::SystemAdmin => is_system && caller.is_admin(),
             Grant::DomainReader => matches!(scope, Scope::Domain(d) if all_in(d)) && caller.has("reader"),
-            Grant::InProject => {
-                matches!(scope, Scope::Project(p) if Some(p) == target.project.as_ref())
-            }
+            Grant::InProject => is_for(&target.project),
+            Grant::InParentProject => is_for(&target.parent_project),
             Grant::InDomain => caller.scope_domain.as_ref().is_some_and(|d| all_in(d)),
             Grant::Owner => target.user.as_ref() == Some(&caller.token.user),
-            Grant::Service => caller.has("service"),
+            Grant::Service => caller.is_service(),
+            Grant::If(condition) => condition(caller, target),
         }
     }
 }
@@ -190,10 +253,4 @@ pub fn is_stack_user(caller: &Caller) -> bool {
 /// Later releases do not, and neither do we.
 pub fn only_reads(caller: &Caller) -> bool {
     caller.has("reader") && !may_change(caller)
-}
-
-/// True when one way of this rule allows it. A rule that is not there allows nothing.
-pub fn allows(rules: &[Rule], name: &str, caller: &Caller, target: &Target) -> bool {
-    let grants = rules.iter().find(|(n, _)| *n == name).map_or(&[][..], |(_, grants)| grants);
-    grants.iter().any(|w| w.allows(caller, target))
 }

@@ -29,8 +29,7 @@ pub struct Service {
     pub routes: &'static [Route<Entry>],
     /// What stock has, and this cloud does not.
     pub absent: &'static [Absent],
-    /// Its rights, by the names that the routes give.
-    pub rules: &'static [Rule],
+
     /// Work that its records want after these changes.
     pub jobs: fn(&State, Utime, &Changes) -> JobUpdate,
     /// Takes the result of one of them into the tables; those of other services are not its business. The
@@ -104,7 +103,7 @@ pub enum May {
     /// Everybody, without a token.
     Everybody,
     /// Callers that this rule of the service allows, for the resources that the request is about.
-    Rule(&'static str, fn(&Ctx<'_>, &State) -> Target),
+    Rule(Rule, fn(&Ctx<'_>, &State) -> Target),
 }
 
 #[derive(Clone, Copy, Debug)]

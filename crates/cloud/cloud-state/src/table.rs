@@ -7,6 +7,7 @@
 
 use crate::feed::Generations;
 use crate::index::{Entries, IndexKey, Positions, Totals};
+use crate::owned::Owned;
 use crate::records::{self, Records, Schema};
 use crate::vault::Vault;
 use levels::CloudLevel;
@@ -190,23 +191,14 @@ impl<R: Row> Table<R> {
         self.records.put(&Self::SCHEMA, &row.key(), Rc::new(row));
     }
 
-    /// Removes a record; false when there is none.
-    pub fn remove(&mut self, key: &str) -> bool {
+    /// Removes a record, whoever asks; false when there is none.
+    pub(crate) fn remove_key(&mut self, key: &str) -> bool {
         self.records.remove(&Self::SCHEMA, key)
     }
 
-    /// Removes the records under an index key.
-    pub fn remove_by(&mut self, key: impl IndexKey<R>) {
-        for key in self.by(key).map(Row::key).collect::<Vec<_>>() {
-            self.remove(&key);
-        }
-    }
-
-    /// Removes those for which this is true. It reads the whole table.
-    pub fn remove_all(&mut self, is: impl Fn(&R) -> bool) {
-        let keys: Vec<String> = self.iter().filter(|r| is(r)).map(Row::key).collect();
+    fn remove_keys(&mut self, keys: Vec<String>) {
         for key in keys {
-            self.remove(&key);
+            self.remove_key(&key);
         }
     }
 
@@ -254,6 +246,41 @@ impl<R: Row> Table<R> {
         let mut table = Table::default();
         table.records.load(&Self::SCHEMA, vault, keys);
         table
+    }
+}
+
+/// The removal of records that belong to nobody. The rule of a route is all that guards them.
+impl<R: Row + Clone> Table<R> {
+    /// Removes a record; false when there is none.
+    pub fn remove(&mut self, key: &str) -> bool {
+        self.remove_key(key)
+    }
+
+    /// Removes the records under an index key.
+    pub fn remove_by(&mut self, key: impl IndexKey<R>) {
+        self.remove_keys(self.by(key).map(Row::key).collect());
+    }
+
+    /// Removes those for which this is true. It reads the whole table.
+    pub fn remove_all(&mut self, is: impl Fn(&R) -> bool) {
+        self.remove_keys(self.iter().filter(|r| is(r)).map(Row::key).collect());
+    }
+}
+
+impl<R: Row + Owned> Table<R> {
+    /// Removes a record that its holder may change.
+    pub fn delete(&mut self, row: R) {
+        self.remove_key(&row.key());
+    }
+
+    /// Removes a record in the sense of [`Owned::for_cloud`]; false when there is none.
+    pub fn remove_for_cloud(&mut self, key: &str) -> bool {
+        self.remove_key(key)
+    }
+
+    /// The same for the records under an index key.
+    pub fn remove_by_for_cloud(&mut self, key: impl IndexKey<R>) {
+        self.remove_keys(self.by(key).map(Row::key).collect());
     }
 }
 

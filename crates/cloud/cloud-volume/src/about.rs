@@ -1,6 +1,6 @@
 //! The service itself: versions, zones, extensions.
 
-use crate::common::need_admin;
+use crate::policy as rule;
 use cloud_api::Success;
 use cloud_api::volume::volumes::ClusterList;
 use cloud_api::volume::volumes::{Zone, ZoneState, Zones};
@@ -119,6 +119,6 @@ pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
 
 /// `GET /v3/{project_id}/clusters`, with or without `/detail`. Each backend is a service of its own.
 pub fn clusters(ctx: &Ctx<'_>, _: &State) -> Result<Success<ClusterList>, Halt> {
-    need_admin(ctx, "clusters:get_all")?;
+    rule::CLUSTERS_GET_ALL.check(ctx)?;
     Ok(Success::new(ClusterList { clusters: Vec::new() }))
 }

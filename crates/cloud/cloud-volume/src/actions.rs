@@ -1,17 +1,20 @@
 //! `POST /v3/{project_id}/volumes/{volume_id}/action`: the body's one key says what to do.
 
 use crate::attachments::{check_free, check_kept, complete, connection, end, is_service, named_server};
-use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, refusal, whole};
+use crate::common::{checked, flag, invalid, lost, number, refusal, whole};
 use crate::quotas::{check, check_size};
-use crate::{encryption, exports, find, manage, move_status, reimage, reset, retype, volumes, writers};
+use crate::{
+    encryption, exports, find, manage, move_status, policy as rule, reimage, reset, retype, volumes, writers,
+};
 use cloud_image as image;
 use cloud_route::Act;
 use cloud_state::holders::Action;
+use cloud_state::rights::Rule;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
     Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, SnapshotsBy, Status, Task, Volume,
 };
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Owned, Reply, State, ToChange};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
 
@@ -25,13 +28,47 @@ const WHILE_MOVING: [&str; 6] = [
     "os-force_delete",
 ];
 
+fn rule_of(action: &str) -> Option<Rule> {
+    Some(match action {
+        "os-extend" => rule::VOLUME_EXTEND,
+        "os-reserve" => rule::VOLUME_ACTIONS_RESERVE,
+        "os-unreserve" => rule::VOLUME_ACTIONS_UNRESERVE,
+        "os-begin_detaching" => rule::VOLUME_ACTIONS_BEGIN_DETACHING,
+        "os-roll_detaching" => rule::VOLUME_ACTIONS_ROLL_DETACHING,
+        "os-attach" => rule::VOLUME_ACTIONS_ATTACH,
+        "os-detach" => rule::VOLUME_ACTIONS_DETACH,
+        "os-initialize_connection" => rule::VOLUME_ACTIONS_INITIALIZE_CONNECTION,
+        "os-terminate_connection" => rule::VOLUME_ACTIONS_TERMINATE_CONNECTION,
+        "os-set_bootable" => rule::VOLUME_UPDATE,
+        "os-update_readonly_flag" => rule::VOLUME_UPDATE_READONLY_FLAG,
+        "os-set_image_metadata" => rule::VOLUME_IMAGE_METADATA_SET,
+        "os-unset_image_metadata" => rule::VOLUME_IMAGE_METADATA_REMOVE,
+        "os-show_image_metadata" => rule::VOLUME_IMAGE_METADATA_SHOW,
+        "os-retype" => rule::VOLUME_RETYPE,
+        "os-volume_upload_image" => rule::VOLUME_ACTIONS_UPLOAD_IMAGE,
+        "revert" => rule::VOLUME_REVERT_TO_SNAPSHOT,
+        "os-reimage" => rule::VOLUME_REIMAGE,
+        "os-force_detach" => rule::VOLUME_ADMIN_ACTIONS_FORCE_DETACH,
+        "os-force_delete" => rule::VOLUME_ADMIN_ACTIONS_FORCE_DELETE,
+        "os-reset_status" => rule::VOLUME_ADMIN_ACTIONS_RESET_STATUS,
+        "os-migrate_volume" | "os-migrate_volume_completion" => rule::VOLUME_ADMIN_ACTIONS_MIGRATE_VOLUME,
+        "os-unmanage" => rule::VOLUME_UNMANAGE,
+        _ => return None,
+    })
+}
+
+fn no_such_action(name: &str) -> Fault {
+    Fault::bad_request(format!("There is no such action: {name:.50}"))
+}
+
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let v = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
+    let v = find::volume(ctx, state, ctx.param("volume_id"))?;
     let all = whole(ctx)?;
     let Some((name, value)) = all.iter().next().filter(|_| all.len() == 1) else {
         return Err(Fault::bad_request("The body must name one action").into());
     };
 
+    let v = v.to_change(ctx, rule_of(name).ok_or_else(|| no_such_action(name))?)?;
     let none = Map::new();
     let f = Fields(value.as_object().unwrap_or(&none));
 
@@ -78,11 +115,10 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             change_bonds(ctx, state, &v, AttachmentStatus::Detaching, AttachmentStatus::Attached)
         }
         "os-attach" => attach(ctx, state, v, f),
-        "os-detach" => detach(ctx, state, &v, f),
+        "os-detach" => detach(ctx, state, v, f),
         "os-force_detach" => {
-            need_admin(ctx, "volume_extension:volume_admin_actions:force_detach")?;
             terminate_connection(state, &v, f)?;
-            detach(ctx, state, &v, f)
+            detach(ctx, state, v, f)
         }
         "os-initialize_connection" => initialize_connection(ctx, state, &v, f),
         "os-terminate_connection" => terminate_connection(state, &v, f),
@@ -102,20 +138,19 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         "os-reset_status" => reset::reset_status(ctx, state, v, f),
         "os-force_delete" => {
-            need_admin(ctx, "volume_extension:volume_admin_actions:force_delete")?;
-            volumes::begin_delete(ctx.now.into(), state, &v, false, true)?;
+            volumes::begin_delete(ctx.now.into(), state, v, false, true)?;
             Ok(Answer::empty(202))
         }
         "os-retype" => retype::retype(ctx, state, v, f),
         "os-volume_upload_image" => upload(ctx, state, v, f),
         "revert" if ctx.is_from(40) => revert(ctx, state, v, f),
         "os-migrate_volume" => retype::migrate(ctx, state, v, f),
-        "os-unmanage" => manage::unmanage_volume(ctx, state, &v),
+        "os-unmanage" => manage::unmanage_volume(state, v),
         "os-reimage" if ctx.is_from(68) => {
             Act(reimage::action).run(ctx, state, v, (name, value.clone()), refusal)
         }
         "os-migrate_volume_completion" => Err(Fault::absent("this action of volumes").into()),
-        _ => Err(Fault::bad_request(format!("There is no such action: {name:.50}")).into()),
+        _ => Err(no_such_action(name).into()),
     }
 }
 
@@ -176,8 +211,12 @@ fn change_bonds(
     to: AttachmentStatus,
 ) -> Reply {
     let all = &mut state.volume;
-    let bonds: Vec<Attachment> =
-        all.attachments.by(AttachmentsBy::Volume(&v.id)).filter(|a| a.status == from).cloned().collect();
+    let bonds: Vec<Attachment> = all
+        .attachments
+        .by(AttachmentsBy::Volume(&v.id))
+        .filter(|a| a.status == from)
+        .map(Owned::for_cloud)
+        .collect();
     if bonds.is_empty() && from == AttachmentStatus::Attached {
         let message = format!(
             "Invalid volume: Unable to detach volume. Volume status must be 'in-use', but it is {}.",
@@ -216,8 +255,6 @@ fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields
     encryption::check_connectable(v)?;
     writers::check_not_overwritten(state, v)?;
 
-    let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
-    let a = a.cloned().unwrap_or_else(|| bond(ctx, v, String::new()));
     let mut grant = String::new();
     if exports::is_chosen(&state.volume, v) {
         let mut attachments = state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
@@ -227,7 +264,9 @@ fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields
         exports::wait(&state.volume, &v.id)?;
     }
 
-    let mut data = connection(ctx, state, v, &a, &grant)?;
+    let unstored = bond(ctx, v, String::new());
+    let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next().unwrap_or(&unstored);
+    let mut data = connection(ctx, state, v, a, &grant)?;
     let kind = data.as_object_mut().and_then(|d| d.shift_remove("driver_volume_type"));
     Ok(Answer::json(200, &json!({"connection_info": {"driver_volume_type": kind, "data": data}})))
 }
@@ -278,9 +317,9 @@ fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Rep
     Ok(Answer::empty(202))
 }
 
-fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
+fn detach(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     let wanted = f.text("attachment_id", 0..=255)?;
-    let bonds: Vec<Attachment> = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).cloned().collect();
+    let bonds: Vec<&Attachment> = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).collect();
     let a = match wanted {
         Some(id) => bonds.iter().find(|a| a.id == id).ok_or_else(|| lost("Volume attachment", id))?,
         None if bonds.len() > 1 => {
@@ -294,19 +333,21 @@ fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply 
         }
         None => &bonds[0],
     };
+    let a = a.to_change(ctx, rule::VOLUME_ACTIONS_DETACH)?;
+    let is_last = bonds.len() == 1;
 
-    check_kept(ctx, state, a)?;
+    check_kept(ctx, state, &a)?;
     exports::revoke(&mut state.volume, &v.id, &a.id);
-    if bonds.len() == 1 {
+    if is_last {
         exports::revoke_connectors(&mut state.volume, &v.id);
     }
     exports::wait(&state.volume, &v.id)?;
 
     // As in Cinder, this ends an error. One of the cloud's own work has a reason, and stays.
     if v.status == Status::Error && v.why.is_none() {
-        state.volume.save(Volume { status: Status::InUse, ..v.clone() });
+        state.volume.save(Volume { status: Status::InUse, ..v });
     }
-    end(&mut state.volume, ctx.now.into(), &a.id);
+    end(&mut state.volume, ctx.now.into(), a);
     Ok(Answer::empty(202))
 }
 
@@ -384,10 +425,11 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     let image = image::begin_copy(ctx, state, copied)?;
     let now = ctx.now.into();
     let v = Volume { status: Status::Uploading, updated: Some(now), ..v };
+    let shows_specs = rule::TYPES_EXTRA_SPECS_READ_SENSITIVE.allows(ctx);
     let volume_type = state.volume.types.get(&v.volume_type_id).map(|t| {
         json!({
             "id": t.id, "name": t.name, "description": t.description, "is_public": t.is_public,
-            "extra_specs": if is_admin(ctx) { json!(t.specs) } else { json!({}) }, "qos_specs_id": t.qos,
+            "extra_specs": if shows_specs { json!(t.specs) } else { json!({}) }, "qos_specs_id": t.qos,
             "created_at": t.created.micros(), "updated_at": null, "deleted_at": null, "deleted": false,
         })
     });
@@ -408,7 +450,7 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     writers::check_settled(&v)?;
     writers::check_holders(state, Action::RevertVolume, &v.id, &[])?;
 
-    let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?.clone();
+    let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?;
     let newest =
         state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());
 
@@ -427,7 +469,8 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         return Err(invalid("The volume was extended since that snapshot").into());
     }
 
+    let task = Some(Task::Revert(s.id.clone()));
     let status = Status::Reverting;
     let since = ctx.now.into();
-    done(ctx, state, Volume { status, task: Some(Task::Revert(s.id)), since, why: None, ..v })
+    done(ctx, state, Volume { status, task, since, why: None, ..v })
 }

@@ -3,14 +3,14 @@
 //! An attachment that the compute service made belongs to it: the server has the disk open, and a user who
 //! ended it here could give the volume to somebody else meanwhile (CVE-2023-2088).
 
-use crate::common::{answer_list, body, listable, lost, sees, whole};
+use crate::common::{answer_list, body, listable, lost, whole};
 use crate::scheduler::secret_for_nova;
-use crate::{encryption, exports, find, writers};
+use crate::{encryption, exports, find, policy as rule, writers};
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentStatus, AttachmentsBy, Metadata, Status, Tables, Volume};
-use cloud_state::{Ctx, Halt, LocalState, Reply, State, Timestamp, rights};
+use cloud_state::{Ctx, Halt, LocalState, Owned, Reply, State, Timestamp, ToChange, rights};
 use http_core::{Answer, Fault, Fields, Form};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -103,7 +103,7 @@ pub fn is_service(ctx: &Ctx<'_>, state: &State) -> bool {
     let token = token.and_then(|t| Token::open(&state.identity.keys, t));
     let caller = token.and_then(|t| state.identity.caller(&t, ctx.now));
     let caller = caller.map(|caller| ctx.local.options.roles.confine(&state.identity, caller));
-    caller.is_some_and(|c| c.has("service") || c.has("admin"))
+    caller.is_some_and(|c| c.is_service() || c.is_admin())
 }
 
 /// Refuses to end what the compute service still uses.
@@ -119,14 +119,14 @@ pub fn check_kept(ctx: &Ctx<'_>, state: &State, a: &Attachment) -> Result<(), Fa
 /// belong to a compute service outside this cloud.
 pub fn named_server(ctx: &Ctx<'_>, state: &State, id: Option<&str>) -> Result<Option<String>, Fault> {
     match id.and_then(|id| state.compute.servers.get(&id.to_ascii_lowercase())) {
-        Some(server) if !sees(ctx, &server.project) => Err(lost("Instance", &server.id)),
+        Some(server) if !ctx.caller().sees(&server.project) => Err(lost("Instance", &server.id)),
         _ => Ok(id.map(str::to_owned)),
     }
 }
 
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Attachment, Fault> {
     let id = ctx.param("attachment_id");
-    let found = state.volume.attachments.get(id).filter(|a| sees(ctx, &a.project));
+    let found = state.volume.attachments.get(id).filter(|a| ctx.caller().sees(&a.project));
     found.ok_or_else(|| lost("Volume attachment could not be found with filter: attachment_id =", id))
 }
 
@@ -181,13 +181,14 @@ fn connect(a: &mut Attachment, connector: Fields<'_>) -> Result<(), Fault> {
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "attachment")?;
     let f = Fields(&body);
-    let v = find::volume(ctx, state, f.need_text("volume_uuid", 1..=255)?)?.clone();
+    let v = find::volume(ctx, state, f.need_text("volume_uuid", 1..=255)?)?
+        .to_change(ctx, rule::VOLUME_ATTACHMENT_CREATE)?;
     encryption::check_connectable(&v)?;
     let id = ctx.new_uuid();
 
     // The request has made it, and has waited for the gateways.
-    if let Some(a) = state.volume.attachments.get(&id).cloned() {
-        return created(ctx, state, &v, &a);
+    if let Some(a) = state.volume.attachments.get(&id).map(Owned::for_cloud) {
+        return created(ctx, state, &v, a);
     }
     check_free(state, &v)?;
 
@@ -214,20 +215,20 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
     }
 
-    state.volume.attachments.put(a.clone());
+    state.volume.attachments.put(a.duplicate());
     settle(&mut state.volume, ctx.now.into(), &v.id);
-    created(ctx, state, &v, &a)
+    created(ctx, state, &v, a)
 }
 
 /// The answer to the creation of an attachment. One that the gateways do not take is ended again, because its
 /// client never learns its id.
-fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Reply {
+fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: Attachment) -> Reply {
     if a.host.is_none() {
-        return Ok(Answer::json(200, &json(a, json!({}))));
+        return Ok(Answer::json(200, &json(&a, json!({}))));
     }
 
     let fault = match exports::wait(&state.volume, &v.id) {
-        Ok(()) => return Ok(Answer::json(200, &json(a, connection(ctx, state, v, a, &a.id)?))),
+        Ok(()) => return Ok(Answer::json(200, &json(&a, connection(ctx, state, v, &a, &a.id)?))),
         Err(Halt::Fault(fault)) => fault,
         Err(_) if Timestamp::from(ctx.now).since(a.created) > GATEWAY_TIMEOUT => {
             Fault::busy("The volume's iSCSI target was not changed in time.")
@@ -235,13 +236,13 @@ fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Repl
         Err(pending) => return Err(pending),
     };
 
-    end(&mut state.volume, ctx.now.into(), &a.id);
+    end(&mut state.volume, ctx.now.into(), a);
     Ok(Form::Keyed.answer(&fault, ctx.request, ""))
 }
 
 /// `PUT /v3/{project_id}/attachments/{attachment_id}`: a host opens the volume.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut a = find(ctx, state)?.clone();
+    let mut a = find(ctx, state)?.to_change(ctx, rule::VOLUME_ATTACHMENT_UPDATE)?;
     check_kept(ctx, state, &a)?;
     crate::move_status::check_idle(state, &a.volume)?;
 
@@ -249,11 +250,16 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let connector = Fields(&body).need_object("connector")?;
     connect(&mut a, connector)?;
 
-    let v = state.volume.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?.clone();
+    let v = state
+        .volume
+        .volumes
+        .get(&a.volume)
+        .ok_or_else(|| lost("Volume", &a.volume))?
+        .to_change(ctx, rule::VOLUME_ATTACHMENT_UPDATE)?;
     encryption::check_connectable(&v)?;
     writers::check_not_overwritten(state, &v)?;
     exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
-    state.volume.attachments.put(a.clone());
+    state.volume.attachments.put(a.duplicate());
     settle(&mut state.volume, ctx.now.into(), &v.id);
     exports::wait(&state.volume, &v.id)?;
     Ok(Answer::json(200, &json(&a, connection(ctx, state, &v, &a, &a.id)?)))
@@ -261,7 +267,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `POST /v3/{project_id}/attachments/{attachment_id}/action`: the server has it.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut a = find(ctx, state)?.clone();
+    let mut a = find(ctx, state)?.to_change(ctx, rule::VOLUME_ATTACHMENT_COMPLETE)?;
     check_kept(ctx, state, &a)?;
     if !whole(ctx)?.contains_key("os-complete") {
         return Err(Fault::bad_request("There is no such action").into());
@@ -283,32 +289,40 @@ pub fn complete(a: &mut Attachment, now: Timestamp) {
 }
 
 /// Ends an attachment.
-pub fn end(all: &mut Tables, now: Timestamp, id: &str) {
-    let Some(a) = all.attachments.get(id).cloned() else { return };
-    all.attachments.remove(id);
-    let is_last = all.attachments.by(AttachmentsBy::Volume(&a.volume)).next().is_none();
+pub fn end(all: &mut Tables, now: Timestamp, a: Attachment) {
+    let volume = a.volume.clone();
+    all.attachments.delete(a);
+    let is_last = all.attachments.by(AttachmentsBy::Volume(&volume)).next().is_none();
     if let Some(v) =
-        all.volumes.get(&a.volume).filter(|v| is_last && v.own_metadata.contains_key("attached_mode"))
+        all.volumes.get(&volume).filter(|v| is_last && v.own_metadata.contains_key("attached_mode"))
     {
-        let mut v = v.clone();
+        let mut v = v.for_cloud();
         v.own_metadata.remove("attached_mode");
         all.save(v);
     }
 
-    settle(all, now, &a.volume);
+    settle(all, now, &volume);
+}
+
+/// The same for one that a job or a server no longer needs.
+pub fn end_for_cloud(all: &mut Tables, now: Timestamp, id: &str) {
+    if let Some(a) = all.attachments.get(id).map(Owned::for_cloud) {
+        end(all, now, a);
+    }
 }
 
 /// `DELETE /v3/{project_id}/attachments/{attachment_id}`: answers with those that the volume still has.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let a = find(ctx, state)?.clone();
+    let a = find(ctx, state)?.to_change(ctx, rule::VOLUME_ATTACHMENT_DELETE)?;
     check_kept(ctx, state, &a)?;
     crate::move_status::check_idle(state, &a.volume)?;
     exports::revoke(&mut state.volume, &a.volume, &a.id);
     exports::wait(&state.volume, &a.volume)?;
-    end(&mut state.volume, ctx.now.into(), &a.id);
+    let volume = a.volume.clone();
+    end(&mut state.volume, ctx.now.into(), a);
 
     let left: Vec<Value> =
-        state.volume.attachments.by(AttachmentsBy::Volume(&a.volume)).map(short_json).collect();
+        state.volume.attachments.by(AttachmentsBy::Volume(&volume)).map(short_json).collect();
     let mut body = Map::new();
     body.insert("attachments".into(), left.into());
     Ok(Answer::json(200, &Value::Object(body)))

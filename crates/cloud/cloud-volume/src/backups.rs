@@ -1,11 +1,10 @@
 //! Backups of volumes: full ones, and ones that have only the differences to the one before.
 
 use crate::common::{
-    Body, CountedPage, ZONE, body, check_zone, counted_page, invalid, is_admin, links_of, listable,
-    need_admin, project, whole,
+    Body, CountedPage, ZONE, body, check_zone, counted_page, invalid, links_of, listable, project, whole,
 };
 use crate::quotas::check;
-use crate::{find, snapshots, volumes, writers};
+use crate::{find, policy as rule, snapshots, volumes, writers};
 use cloud_api::volume::backups::{
     self as api, BackupResponse, BackupSummaryResponse, BackupUpdate, NewBackup,
 };
@@ -17,7 +16,7 @@ use cloud_state::volume::status::{free, hold};
 use cloud_state::volume::{
     Backup, BackupEncryption, BackupsBy, CopyStatus, SnapshotsBy, Status, Tables, Task, Volume,
 };
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault, Fields};
 use serde_json::json;
 
@@ -49,7 +48,7 @@ fn view(ctx: &Ctx<'_>, state: &State, b: &Backup) -> api::Backup {
         has_dependent_backups: children(&state.volume, &b.id).next().is_some(),
         snapshot_id: b.snapshot.as_ref().map(Into::into),
         data_timestamp: b.created.micros(),
-        project: is_admin(ctx).then(|| b.project.clone()),
+        project: rule::BACKUP_BACKUP_PROJECT_ATTRIBUTE.allows(ctx).then(|| b.project.clone()),
         metadata: b.metadata.clone(),
         user_id: b.user.clone(),
         encryption_key_id: b.encryption.as_ref().map(|e| e.key.id.clone()),
@@ -109,7 +108,7 @@ pub fn create(
 ) -> Result<Accepted<BackupSummaryResponse>, Halt> {
     let force = new.force?.unwrap_or(false);
     let incremental = new.incremental?.unwrap_or(false);
-    let v = find::volume(ctx, state, &new.volume_id?)?.clone();
+    let v = find::volume(ctx, state, &new.volume_id?)?.to_change(ctx, rule::BACKUP_CREATE)?;
     crate::move_status::check_idle(state, &v.id)?;
 
     let zones = state.storage().backends.values().map(|backend| backend.zone());
@@ -209,7 +208,7 @@ pub fn update(
     state: &mut State,
     Deferred(body): Deferred<Body<BackupUpdate>>,
 ) -> Result<Success<BackupSummaryResponse>, Halt> {
-    let mut b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    let mut b = find::backup(ctx, state, ctx.param("backup_id"))?.to_change(ctx, rule::BACKUP_UPDATE)?;
     let Body(update) = body?;
 
     b.name = update.name?.unwrap_or(b.name);
@@ -247,7 +246,7 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
         if holders::must_wait(state, Action::DeleteBackup, &b.id) {
             return Err(Fault::bad_request("Invalid backup: It is being restored."));
         }
-        state.volume.drop_row::<Backup>(&b.id);
+        state.volume.drop_row(b);
         return Ok(());
     }
 
@@ -260,16 +259,16 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
 
 /// `DELETE /v3/{project_id}/backups/{backup_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
-    let backup = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    let backup = find::backup(ctx, state, ctx.param("backup_id"))?.to_change(ctx, rule::BACKUP_DELETE)?;
     begin_delete(ctx, state, backup, false)?;
     Ok(Accepted::EMPTY)
 }
 
 /// `POST /v3/{project_id}/backups/{backup_id}/action`.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    let b = find::backup(ctx, state, ctx.param("backup_id"))?.to_change(ctx, rule::BACKUP_ADMIN_ACTIONS)?;
     let all = whole(ctx)?;
-    need_admin(ctx, "volume_extension:backup_admin_actions")?;
+
     if all.contains_key("os-force_delete") {
         begin_delete(ctx, state, b, true)?;
         return Ok(Answer::empty(202));
@@ -302,7 +301,7 @@ fn check_keys(all: &Tables, b: &Backup, v: &Volume) -> Result<(), Fault> {
 
 /// `POST /v3/{project_id}/backups/{backup_id}/restore`: into a volume, or into a new one.
 pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    let b = find::backup(ctx, state, ctx.param("backup_id"))?.to_change(ctx, rule::BACKUP_RESTORE)?;
     let body = body(ctx, "restore")?;
     let f = Fields(&body);
     project(ctx)?;
@@ -323,7 +322,7 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             v
         }
         Some(id) => {
-            let v = find::volume(ctx, state, id)?.clone();
+            let v = find::volume(ctx, state, id)?.to_change(ctx, rule::BACKUP_RESTORE)?;
             crate::move_status::check_idle(state, id)?;
             if v.status != Status::Available {
                 return Err(

@@ -1,4 +1,4 @@
-//! Common to all files of this folder: rights over a resource, bodies, lists, links.
+//! Common to all files of this folder: projects, bodies, lists, links.
 
 use crate::filters::{self, Filtered};
 use cloud_api::{Enveloped, Invalid, Link, Minor, Relation, Render};
@@ -28,31 +28,15 @@ pub fn service_id(backend: &str) -> String {
     }
 }
 
-pub fn is_admin(ctx: &Ctx<'_>) -> bool {
-    ctx.caller().has("admin")
-}
-
-pub fn need_admin(ctx: &Ctx<'_>, what: &str) -> Result<(), Fault> {
-    if is_admin(ctx) {
-        return Ok(());
-    }
-    Err(Fault::forbidden(format!("Policy doesn't allow {what} to be performed.")))
-}
-
 /// The project that the token is for.
 pub fn project(ctx: &Ctx<'_>) -> Result<String, Fault> {
     let none = || Fault::forbidden("Volumes belong to projects; this token is for none.");
     ctx.caller().project().map(str::to_owned).ok_or_else(none)
 }
 
-/// Administrators see all, others what belongs to the project of their token.
-pub fn sees(ctx: &Ctx<'_>, project: &str) -> bool {
-    is_admin(ctx) || ctx.caller().project() == Some(project)
-}
-
 /// The project whose resources a list has. `None`: an administrator wants those of all.
 pub fn listed_project<'c>(ctx: &'c Ctx<'_>) -> Result<Option<&'c str>, Fault> {
-    let is_all = is_admin(ctx) && ctx.request.switch("all_tenants")?;
+    let is_all = ctx.caller().is_admin() && ctx.request.switch("all_tenants")?;
     Ok((!is_all).then(|| ctx.caller().project().unwrap_or_default()))
 }
 

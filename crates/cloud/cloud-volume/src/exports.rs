@@ -14,7 +14,7 @@ use cloud_state::storage::{Gateways, Protocol};
 use cloud_state::volume::{
     Attachment, Export, ExportsBy, Grant, Holder, Status, Tables, Task, Volume, VolumeJob, target_name,
 };
-use cloud_state::{Ctx, Halt};
+use cloud_state::{Ctx, Halt, Owned};
 use data_encoding::HEXLOWER;
 use host_state::source::{Credential, DiskSource, IscsiSource};
 use http_core::{Fault, Fields};
@@ -286,7 +286,8 @@ pub fn finished(all: &mut Tables, volume: &str, done: &VolumeJob, outcome: &JobO
     }
 
     // A server's user has no request to be told by, and finds the reason among the volume's messages.
-    if let Some(v) = all.volumes.get(volume).filter(|v| v.task.is_none() && v.why != why).cloned()
+    if let Some(v) =
+        all.volumes.get(volume).filter(|v| v.task.is_none() && v.why != why).map(Owned::for_cloud)
         && (v.why.is_none() || v.why.as_deref().is_some_and(|why| why.starts_with(TROUBLE)))
     {
         all.save(Volume { why: why.as_ref().map(|why| format!("{TROUBLE}{why}")), ..v });

@@ -4,7 +4,7 @@
 //! counts. Cinder lets members use fewer columns than administrators; here all who see a record may filter by
 //! it.
 
-use crate::common::{ZONE, is_admin, service_id};
+use crate::common::{ZONE, service_id};
 use crate::literal;
 use cloud_state::list::Listed;
 use cloud_state::storage::Backend;
@@ -140,7 +140,7 @@ pub fn parse<T: Filtered>(ctx: &Ctx<'_>, all: &Tables) -> Result<impl Fn(&T) -> 
         match T::column(key.strip_suffix('~').unwrap_or(&key)) {
             Some(column) => filters.push(filter(all, column, &key, text)?),
             // Cinder hands an administrator's filters to its database, where an unknown one matches nothing.
-            None if is_admin(ctx) => filters.push(Box::new(|_| false)),
+            None if ctx.caller().is_admin() => filters.push(Box::new(|_| false)),
             None if ctx.is_from(T::STRICT_FROM) => {
                 return Err(Fault::bad_request(format!(
                     "Invalid filters {key:.100} are found in query options."

@@ -5,8 +5,8 @@
 //! job returns it to that snapshot, and nobody gets the volume before that has succeeded.
 
 use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
-use cloud_state::Timestamp;
 use cloud_state::volume::{CopyStatus, GroupSnapshot, GroupStatus, Snapshot, Status, Tables, Task, Volume};
+use cloud_state::{Owned, Timestamp};
 
 const HALF_COPIED: &str = "The volume may be half written.";
 /// Release 0.5 knows no undo snapshot, and ends a settling without one. It keeps a message that begins so.
@@ -80,7 +80,7 @@ pub(crate) fn end_settling(v: &mut Volume) {
 
 /// Returns a volume to its content from before its server's rollback, which is given up.
 pub fn undo_rollback(all: &mut Tables, now: Timestamp, volume: &str) {
-    let Some(mut v) = all.volumes.get(volume).cloned() else { return };
+    let Some(mut v) = all.volumes.get(volume).map(Owned::for_cloud) else { return };
 
     v.undo_snapshot = Some(UNDO_SNAPSHOT.to_owned());
     begin_settling(&mut v, now);
@@ -91,11 +91,11 @@ pub fn undo_rollback(all: &mut Tables, now: Timestamp, volume: &str) {
 /// the volume having the snapshot's content.
 pub(crate) fn keep_snapshot(all: &mut Tables, now: Timestamp, id: &str) {
     let is_waiting = |s: &&Snapshot| s.is_busy && s.status == CopyStatus::Deleting;
-    let Some(snapshot) = all.snapshots.get(id).filter(is_waiting).cloned() else { return };
+    let Some(snapshot) = all.snapshots.get(id).filter(is_waiting).map(Owned::for_cloud) else { return };
 
     // Its group snapshot would wait for ever. One in error can be deleted again.
     let whole = snapshot.group_snapshot.as_ref().and_then(|id| all.group_snapshots.get(id));
-    if let Some(whole) = whole.filter(|whole| whole.status == GroupStatus::Deleting).cloned() {
+    if let Some(whole) = whole.filter(|whole| whole.status == GroupStatus::Deleting).map(Owned::for_cloud) {
         all.group_snapshots.put(GroupSnapshot { status: GroupStatus::Error, is_busy: false, ..whole });
     }
 

@@ -5,10 +5,10 @@
 //! image's RBD id, the tag outlasts a restore, a migration and a failover.
 
 use cloud_api::import::Kind;
-use cloud_state::State;
 use cloud_state::compute::Imported;
 use cloud_state::storage::Location;
 use cloud_state::volume::{Discard, Status, Tables, Volume, VolumeJob, VolumesBy, is_reusable_name};
+use cloud_state::{Owned, State};
 
 /// The volumes whose images are yet to be tagged, each with its job.
 pub(crate) fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJob)> {
@@ -30,7 +30,7 @@ pub(crate) fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJ
 
 /// Such a job has succeeded.
 pub(crate) fn finished(all: &mut Tables, volume: &str) {
-    if let Some(v) = all.volumes.get(volume).cloned() {
+    if let Some(v) = all.volumes.get(volume).map(Owned::for_cloud) {
         all.save(Volume { is_tagged: true, ..v });
     }
 }

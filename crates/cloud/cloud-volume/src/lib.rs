@@ -116,7 +116,6 @@ pub const SERVICE: Service = Service {
     }),
     routes: routes::ROUTES,
     absent: routes::ABSENT,
-    rules: policy::RULES,
     jobs: work::jobs,
     finished: work::finished,
 };

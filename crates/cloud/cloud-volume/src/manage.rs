@@ -3,13 +3,14 @@
 //!
 //! A request reads the pool before it changes anything, so a wrong name or a full quota is refused at once.
 
-use crate::common::{body, check_zone, display_text, flag, invalid, metadata, need_admin};
+use crate::common::{body, check_zone, display_text, flag, invalid, metadata};
 use crate::quotas::{check, check_size};
 use crate::retype::{backend_at, check_backend};
-use crate::{encryption, find, snapshots, volume_types, volumes, work, writers};
+use crate::{encryption, find, policy as rule, snapshots, volume_types, volumes, work, writers};
 use cloud_api::Accepted;
 use cloud_api::volume::volumes::VolumeResponse;
 use cloud_state::holders::{self, Action};
+use cloud_state::rights::Rule;
 use cloud_state::storage::{CephPool, Location};
 use cloud_state::volume::{
     FoundImage, Placement, Snapshot, SnapshotsBy, Task, Volume, VolumesBy, is_internal_snapshot,
@@ -172,15 +173,15 @@ fn check_path(ctx: &Ctx<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn listed_pool<'s>(ctx: &Ctx<'_>, state: &'s State, rule: &str) -> Result<&'s CephPool, Fault> {
+fn listed_pool<'s>(ctx: &Ctx<'_>, state: &'s State, rule: Rule) -> Result<&'s CephPool, Fault> {
     check_path(ctx)?;
-    need_admin(ctx, rule)?;
+    rule.check(ctx)?;
     Ok(&backend_at(state, ctx.request.query("host").as_deref())?.pool)
 }
 
 /// `GET /v3/{project_id}/manageable_volumes`, with or without `/detail`.
 pub fn list_volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let pool = listed_pool(ctx, state, "volume_extension:list_manageable")?;
+    let pool = listed_pool(ctx, state, rule::LIST_MANAGEABLE)?;
     let images = inventory(ctx, pool, None)?;
     let owners = owners(state, pool);
     let candidates = images.iter().map(|image| Candidate {
@@ -195,7 +196,7 @@ pub fn list_volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `GET /v3/{project_id}/manageable_snapshots`, with or without `/detail`.
 pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let pool = listed_pool(ctx, state, "snapshot_extension:list_manageable")?;
+    let pool = listed_pool(ctx, state, rule::SNAPSHOT_EXTENSION_LIST_MANAGEABLE)?;
     let images = inventory(ctx, pool, None)?;
     let owners = owners(state, pool);
     let snapshots =
@@ -211,9 +212,9 @@ pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 
 /// The name that a request's `ref` gives.
-fn reference<'f>(ctx: &Ctx<'_>, state: &State, f: Fields<'f>, rule: &str) -> Result<&'f str, Fault> {
+fn reference<'f>(ctx: &Ctx<'_>, state: &State, f: Fields<'f>, rule: Rule) -> Result<&'f str, Fault> {
     check_path(ctx)?;
-    need_admin(ctx, rule)?;
+    rule.check(ctx)?;
     state.check_level(CloudLevel::V2, "managing images")?;
     let name = f.get("ref").and_then(|reference| reference.as_str().or(reference["source-name"].as_str()));
     let name = name.filter(|name| (1..=255).contains(&name.len()));
@@ -233,7 +234,7 @@ fn find_image(ctx: &Ctx<'_>, at: &Location) -> Result<FoundImage, Halt> {
 pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "volume")?;
     let f = Fields(&body);
-    let name = reference(ctx, state, f, "volume_extension:volume_manage")?;
+    let name = reference(ctx, state, f, rule::VOLUME_MANAGE)?;
     let backend = backend_at(state, f.text("host", 0..=255)?)?;
     check_zone(f.text("availability_zone", 0..=255)?, [backend.zone()])?;
 
@@ -277,7 +278,7 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "snapshot")?;
     let f = Fields(&body);
-    let name = reference(ctx, state, f, "snapshot_extension:snapshot_manage")?;
+    let name = reference(ctx, state, f, rule::SNAPSHOT_EXTENSION_SNAPSHOT_MANAGE)?;
     let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?;
     snapshots::check_volume(state, v, true)?;
     encryption::need_plain(v, "take in a snapshot, which may have another key")?;
@@ -304,10 +305,9 @@ pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 
 /// The action `os-unmanage`: the record goes, and the image stays.
-pub fn unmanage_volume(ctx: &Ctx<'_>, state: &mut State, v: &Volume) -> Reply {
-    need_admin(ctx, "volume_extension:volume_unmanage")?;
-    encryption::need_plain(v, "be unmanaged: its key would be lost")?;
-    writers::check_settled(v)?;
+pub fn unmanage_volume(state: &mut State, v: Volume) -> Reply {
+    encryption::need_plain(&v, "be unmanaged: its key would be lost")?;
+    writers::check_settled(&v)?;
 
     let is_held = holders::refusal(state, Action::UnmanageVolume, &v.id, &[]).is_some();
     let all = &mut state.volume;
@@ -318,6 +318,6 @@ pub fn unmanage_volume(ctx: &Ctx<'_>, state: &mut State, v: &Volume) -> Reply {
         return Err(Fault::bad_request(message).into());
     }
 
-    work::forget(all, &v.id);
+    work::forget(all, v);
     Ok(Answer::empty(202))
 }

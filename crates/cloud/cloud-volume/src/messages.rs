@@ -1,12 +1,13 @@
 //! Messages for users: why a volume, snapshot or backup does not go on, or has failed.
 
-use crate::common::{CountedPage, counted_page, links_of, lost, sees};
+use crate::common::{CountedPage, counted_page, links_of, lost};
 use crate::filters::{Column, Filtered};
+use crate::policy as rule;
 use cloud_api::volume::messages::{self as api, MessageResponse};
 use cloud_api::{NoContent, Success};
 use cloud_state::list::{Candidates, Key, Listed};
 use cloud_state::volume::{Backup, BackupsBy, Snapshot, SnapshotsBy, Volume, VolumesBy};
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::{Ctx, Halt, State, Timestamp, ToChange};
 use std::time::Duration;
 
 const KEPT: Duration = Duration::from_secs(30 * 86_400);
@@ -97,7 +98,7 @@ fn visible(ctx: &Ctx<'_>, state: &State) -> Vec<Message> {
                 created,
             }
         });
-    messages.filter(|m| sees(ctx, &m.project)).collect()
+    messages.filter(|m| ctx.caller().sees(&m.project)).collect()
 }
 
 /// `GET /v3/{project_id}/messages`.
@@ -120,12 +121,12 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     show(ctx, state)?;
     let id = ctx.param("message_id");
     let all = &mut state.volume;
-    if let Some(v) = all.volumes.get(id).cloned() {
-        all.save(Volume { why: None, ..v });
-    } else if let Some(s) = all.snapshots.get(id).cloned() {
-        all.save(Snapshot { why: None, ..s });
-    } else if let Some(b) = all.backups.get(id).cloned() {
-        all.save(Backup { why: None, ..b });
+    if let Some(v) = all.volumes.get(id) {
+        all.save(Volume { why: None, ..v.to_change(ctx, rule::MESSAGE_DELETE)? });
+    } else if let Some(s) = all.snapshots.get(id) {
+        all.save(Snapshot { why: None, ..s.to_change(ctx, rule::MESSAGE_DELETE)? });
+    } else if let Some(b) = all.backups.get(id) {
+        all.save(Backup { why: None, ..b.to_change(ctx, rule::MESSAGE_DELETE)? });
     }
 
     Ok(NoContent::EMPTY)

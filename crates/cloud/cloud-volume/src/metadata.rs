@@ -2,10 +2,16 @@
 
 use crate::common::{body, checked, lost};
 use crate::find;
+use crate::policy as rule;
+use cloud_state::rights::Rule;
 use cloud_state::volume::{Metadata, Snapshot, Volume};
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Reply, State, ToChange};
 use http_core::{Answer, Fault};
 use serde_json::json;
+
+const GET: [Rule; 2] = [rule::VOLUME_GET_VOLUME_METADATA, rule::VOLUME_GET_SNAPSHOT_METADATA];
+const UPDATE: [Rule; 2] = [rule::VOLUME_UPDATE_VOLUME_METADATA, rule::VOLUME_UPDATE_SNAPSHOT_METADATA];
+const DELETE: [Rule; 2] = [rule::VOLUME_DELETE_VOLUME_METADATA, rule::VOLUME_DELETE_SNAPSHOT_METADATA];
 
 /// The resource that the path names.
 enum MetadataOwner {
@@ -14,12 +20,16 @@ enum MetadataOwner {
 }
 
 impl MetadataOwner {
-    fn of(ctx: &Ctx<'_>, state: &State) -> Result<MetadataOwner, Fault> {
+    fn of(
+        ctx: &Ctx<'_>,
+        state: &State,
+        [of_volumes, of_snapshots]: [Rule; 2],
+    ) -> Result<MetadataOwner, Fault> {
         match ctx.param("volume_id") {
             "" => Ok(MetadataOwner::Snapshot(
-                find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone().into(),
+                find::snapshot(ctx, state, ctx.param("snapshot_id"))?.to_change(ctx, of_snapshots)?.into(),
             )),
-            id => Ok(MetadataOwner::Volume(find::volume(ctx, state, id)?.clone().into())),
+            id => Ok(MetadataOwner::Volume(find::volume(ctx, state, id)?.to_change(ctx, of_volumes)?.into())),
         }
     }
 
@@ -49,12 +59,12 @@ fn no_key(key: &str) -> Fault {
 
 /// `GET .../metadata`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(shown(MetadataOwner::of(ctx, state)?.metadata()))
+    Ok(shown(MetadataOwner::of(ctx, state, GET)?.metadata()))
 }
 
 /// `POST .../metadata`: adds these to the others.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut owner = MetadataOwner::of(ctx, state)?;
+    let mut owner = MetadataOwner::of(ctx, state, UPDATE)?;
     owner.metadata().extend(checked(&body(ctx, "metadata")?)?);
     let answer = shown(owner.metadata());
     owner.save(ctx, state);
@@ -63,7 +73,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `PUT .../metadata`: these and no others.
 pub fn set(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut owner = MetadataOwner::of(ctx, state)?;
+    let mut owner = MetadataOwner::of(ctx, state, UPDATE)?;
     *owner.metadata() = checked(&body(ctx, "metadata")?)?;
     let answer = shown(owner.metadata());
     owner.save(ctx, state);
@@ -72,7 +82,7 @@ pub fn set(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `GET .../metadata/{key}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let mut owner = MetadataOwner::of(ctx, state)?;
+    let mut owner = MetadataOwner::of(ctx, state, GET)?;
     let key = ctx.param("key");
     let value = owner.metadata().get(key).ok_or_else(|| no_key(key))?;
     Ok(Answer::json(200, &json!({"meta": {key: value}})))
@@ -80,7 +90,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `PUT .../metadata/{key}`.
 pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut owner = MetadataOwner::of(ctx, state)?;
+    let mut owner = MetadataOwner::of(ctx, state, UPDATE)?;
     let key = ctx.param("key");
     let meta = checked(&body(ctx, "meta")?)?;
     if meta.len() != 1 || !meta.contains_key(key) {
@@ -95,7 +105,7 @@ pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `DELETE .../metadata/{key}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut owner = MetadataOwner::of(ctx, state)?;
+    let mut owner = MetadataOwner::of(ctx, state, DELETE)?;
     let key = ctx.param("key");
     if owner.metadata().remove(key).is_none() {
         return Err(no_key(key).into());

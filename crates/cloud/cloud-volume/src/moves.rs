@@ -16,7 +16,7 @@ use cloud_state::volume::{
     CopyPurpose, Discard, MarkState, Move, MovePhase, MoveResult, Placement, Snapshot, SnapshotsBy, Status,
     Tables, Volume, VolumeJob, VolumeType,
 };
-use cloud_state::{State, Timestamp, uuid_of};
+use cloud_state::{Owned, State, Timestamp, uuid_of};
 use host_state::disk_copy::{self, DiskCopy, Phase};
 use host_state::{ObservedServer, Power};
 use http_core::Fault;
@@ -85,7 +85,7 @@ pub fn pivot_target(state: &State, volume: &str) -> Option<Location> {
 
 /// Has the host of a volume's server report again, and define the domain anew before its next start.
 pub(crate) fn renew_desired_state(state: &mut State, volume: &str) -> Option<u64> {
-    let mut s = server_of(state, volume)?.clone();
+    let mut s = server_of(state, volume)?.for_cloud();
     let before = s.desired.number;
     s.desired.number += u64::from(before > 0);
     let number = s.desired.number;
@@ -191,7 +191,7 @@ fn touch_hosts(state: &mut State, volume: &str) {
 fn end(state: &mut State, now: Timestamp, mut v: Volume, why: Option<String>) {
     let all = &mut state.volume;
     let id = v.id.clone();
-    all.drop_row::<Move>(&id);
+    all.drop_move(&id);
     all.move_results.put(MoveResult { volume: id.clone(), is_success: why.is_none() });
     if matches!(v.status, Status::Retyping | Status::Maintenance) {
         v.status = Status::Available;
@@ -206,7 +206,7 @@ pub(crate) fn fail(state: &mut State, now: Timestamp, m: &Move, why: &str) {
     drop_attempt(state, m);
     if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
         swap_end::fail(state, now, &swap, why);
-    } else if let Some(v) = state.volume.volumes.get(&m.volume).cloned() {
+    } else if let Some(v) = state.volume.volumes.get(&m.volume).map(Owned::for_cloud) {
         end(state, now, v, Some(format!("The volume was not moved: {why}")));
     }
 }
@@ -219,7 +219,7 @@ pub(crate) fn set_type(state: &mut State, v: &mut Volume, volume_type: &str) {
     }
 
     (v.volume_type_id, v.multiattach) = (volume_type.to_owned(), multiattach);
-    for s in own_snapshots(&state.volume, v).cloned().collect::<Vec<_>>() {
+    for s in own_snapshots(&state.volume, v).map(Owned::for_cloud).collect::<Vec<_>>() {
         state.volume.save(Snapshot { volume_type_id: v.volume_type_id.clone(), ..s });
     }
 }
@@ -251,7 +251,7 @@ fn complete(state: &mut State, now: Timestamp, m: Move) {
     if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
         return swap_end::switch(state, now, &swap, m);
     }
-    let Some(v) = state.volume.volumes.get(&m.volume).cloned() else { return };
+    let Some(v) = state.volume.volumes.get(&m.volume).map(Owned::for_cloud) else { return };
     if let Some(discard) = identity::discard(&state.volume, &v) {
         state.volume.discards.put(discard);
     }
@@ -277,7 +277,7 @@ pub(crate) fn abandon(state: &mut State, now: Timestamp, volume: &str) {
         fail(state, now, &m, SERVER_DELETED);
     } else {
         drop_attempt(state, &m);
-        state.volume.drop_row::<Move>(volume);
+        state.volume.drop_move(volume);
     }
 }
 
@@ -451,7 +451,9 @@ fn mark_finished(state: &mut State, now: Timestamp, m: Move, outcome: &JobOutcom
 }
 
 fn explain_wait(state: &mut State, volume: &str, why: &str) {
-    if let Some(v) = state.volume.volumes.get(volume).filter(|v| v.why.as_deref() != Some(why)).cloned() {
+    if let Some(v) =
+        state.volume.volumes.get(volume).filter(|v| v.why.as_deref() != Some(why)).map(Owned::for_cloud)
+    {
         state.volume.save(Volume { why: Some(why.to_owned()), ..v });
     }
 }

@@ -1,7 +1,8 @@
 //! Limits of speed (`qos_specs`). A type has one at most; hosts keep to those whose consumer is `front-end`
 //! or `both`, since they get them with the connection.
 
-use crate::common::{body, checked, invalid, links, need_admin, project, whole};
+use crate::common::{body, checked, invalid, links, project, whole};
+use crate::policy as rule;
 use cloud_state::list::Candidates;
 use cloud_state::volume::{Qos, VolumeType};
 use cloud_state::{Ctx, Reply, State};
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 const CONSUMERS: &[&str] = &["front-end", "back-end", "both"];
 
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Qos, Fault> {
-    need_admin(ctx, "volume_extension:qos_specs_manage")?;
+    rule::QOS_SPECS_MANAGE.check(ctx)?;
     let id = ctx.param("qos_id");
     state.volume.qos.get(id).ok_or_else(|| Fault::not_found(format!("No such QoS spec {id}.")))
 }
@@ -34,7 +35,7 @@ fn consumer(f: Fields<'_>) -> Result<Option<String>, Fault> {
 
 /// `GET /v3/{project_id}/qos-specs`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    need_admin(ctx, "volume_extension:qos_specs_manage:get_all")?;
+    rule::QOS_SPECS_MANAGE_GET_ALL.check(ctx)?;
     crate::common::answer_list(
         ctx,
         state,
@@ -52,7 +53,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `POST /v3/{project_id}/qos-specs`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    need_admin(ctx, "volume_extension:qos_specs_manage:create")?;
+    rule::QOS_SPECS_MANAGE_CREATE.check(ctx)?;
     let body = body(ctx, "qos_specs")?;
     let f = Fields(&body);
     let name = f.need_text("name", 1..=255)?.to_owned();

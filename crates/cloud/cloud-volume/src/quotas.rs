@@ -1,13 +1,15 @@
 //! Limits of what projects use. The counters change with the records that they count (`rows`), so they are
 //! never wrong; nothing is reserved, and nothing has to be given back.
 
-use crate::common::{Body, need_admin, sees};
+use crate::common::Body;
+use crate::policy as rule;
 use cloud_api::Success;
 use cloud_api::quota_sets::{
     QuotaClassResponse, QuotaSet, QuotaSetResponse, QuotaUsage, QuotaUsageResponse, QuotaUse,
 };
 use cloud_api::volume::quotas::{self as api, LimitsResponse, QuotaClassSettings, QuotaSettings};
 use cloud_route::{Deferred, Either};
+use cloud_state::rights::Target;
 use cloud_state::volume::Tables;
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
@@ -129,11 +131,8 @@ fn quota_set(state: &State, project: &str, id: Option<&str>) -> QuotaSet {
 
 fn own<'c>(ctx: &'c Ctx<'_>) -> Result<&'c str, Fault> {
     let project = ctx.param("target_id");
-    if sees(ctx, project) {
-        Ok(project)
-    } else {
-        Err(Fault::forbidden("Policy doesn't allow volume_extension:quotas:show to be performed."))
-    }
+    rule::QUOTAS_SHOW.check_on(ctx, &Target::project(project))?;
+    Ok(project)
 }
 
 /// `GET /v3/{project_id}/os-quota-sets/{target_id}`.
@@ -201,21 +200,21 @@ pub fn update(
     state: &mut State,
     Deferred(body): Deferred<Body<QuotaSettings>>,
 ) -> Result<Success<QuotaSetResponse>, Halt> {
-    need_admin(ctx, "volume_extension:quotas:update")?;
+    rule::QUOTAS_UPDATE.check(ctx)?;
     let Body(settings) = body?;
     Ok(Success::new(QuotaSetResponse { quota_set: change(state, ctx.param("target_id"), &settings)? }))
 }
 
 /// `DELETE /v3/{project_id}/os-quota-sets/{target_id}`.
 pub fn reset(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<()>, Halt> {
-    need_admin(ctx, "volume_extension:quotas:delete")?;
+    rule::QUOTAS_DELETE.check(ctx)?;
     state.volume.quotas.remove(ctx.param("target_id"));
     Ok(Success::EMPTY)
 }
 
 /// `GET /v3/{project_id}/os-quota-class-sets/{target_id}`.
 pub fn show_class(ctx: &Ctx<'_>, state: &State) -> Result<Success<QuotaClassResponse>, Halt> {
-    need_admin(ctx, "volume_extension:quota_classes:get")?;
+    rule::QUOTA_CLASSES_GET.check(ctx)?;
     let quota_class_set = quota_set(state, CLASS, Some(ctx.param("target_id")));
     Ok(Success::new(QuotaClassResponse { quota_class_set }))
 }
@@ -230,7 +229,7 @@ pub fn update_class(
         return Err(Fault::absent("quota classes other than 'default'").into());
     }
 
-    need_admin(ctx, "volume_extension:quotas:update")?;
+    rule::QUOTAS_UPDATE.check(ctx)?;
     let Body(class) = body?;
     Ok(Success::new(QuotaClassResponse { quota_class_set: change(state, CLASS, &class.settings)? }))
 }
@@ -239,7 +238,7 @@ pub fn update_class(
 pub fn absolute(ctx: &Ctx<'_>, state: &State) -> Result<Success<LimitsResponse>, Halt> {
     let all = &state.volume;
     let own = crate::common::project(ctx)?;
-    let other = ctx.request.query("project_id").filter(|_| ctx.is_from(39) && crate::common::is_admin(ctx));
+    let other = ctx.request.query("project_id").filter(|_| ctx.is_from(39) && ctx.caller().is_admin());
     let project = other.unwrap_or(own);
     let max = |name: &str| limit(all, &project, name);
     let used = |name: &str| all.used(&project, name);

@@ -1,8 +1,9 @@
 //! Export and import of a backup's record. With it, another cloud on the same pool restores the backup.
 
-use crate::common::{invalid, links_of, need_admin, project, refusal};
+use crate::common::{invalid, links_of, project, refusal};
 use crate::find;
 use crate::manage::{gib, inventory};
+use crate::policy as rule;
 use crate::quotas::check;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -26,7 +27,7 @@ fn refuse(why: impl std::fmt::Display) -> Halt {
 
 /// `GET .../backups/{backup_id}/export_record`.
 pub fn export(ctx: &Ctx<'_>, state: &State) -> Result<Success<ExportResponse>, Halt> {
-    need_admin(ctx, "backup:export-import")?;
+    rule::BACKUP_EXPORT_IMPORT.check(ctx)?;
     let b = find::backup(ctx, state, ctx.param("backup_id"))?;
     if b.status != CopyStatus::Available {
         return Err(refuse(format!("Backup status must be available and not {}.", b.status.word())));
@@ -89,7 +90,7 @@ pub fn import(
     state: &mut State,
     body: ImportRecord,
 ) -> Result<Created<BackupSummaryResponse>, Halt> {
-    need_admin(ctx, "backup:backup-import")?;
+    rule::BACKUP_BACKUP_IMPORT.check(ctx)?;
     state.check_level(CloudLevel::V2, "importing backups")?;
     if ![DRIVER, DRIVER_MODULE].contains(&body.record.backup_service.as_str()) {
         return Err(refuse(format!("Only records of {DRIVER} can be imported.")));

@@ -8,7 +8,7 @@ use cloud_api::volume::volumes as api;
 use cloud_state::compute::ServersBy;
 use cloud_state::holders::Action;
 use cloud_state::volume::{AttachmentsBy, Reimage, Status, Task, Volume};
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -46,7 +46,11 @@ pub fn check_reimage(ctx: &Ctx<'_>, state: &State, volume: &str, image: &str) ->
 
 /// Begins to overwrite a volume. No guest may have it open.
 pub fn begin_reimage(state: &mut State, now: Timestamp, volume: &str, reimage: Reimage) -> Result<(), Fault> {
-    let v = state.volume.volumes.get(volume).cloned().ok_or_else(|| lost("Volume", volume))?;
+    let v = state.volume.volumes.get(volume).ok_or_else(|| lost("Volume", volume))?;
+    begin(state, now, v.for_cloud(), reimage)
+}
+
+fn begin(state: &mut State, now: Timestamp, v: Volume, reimage: Reimage) -> Result<(), Fault> {
     check_volume(state, &v)?;
     let image = reimage.origin.id().unwrap_or_default();
     if state.image.images.get(image).is_none_or(|image| image.status != cloud_state::image::Status::Active) {
@@ -82,6 +86,6 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State, v: Volume, body: api::Reimage) -
     writers::check_holders(state, Action::ReimageVolume, &v.id, &[])?;
 
     let reimage = check_reimage(ctx, state, &v.id, &body.image_id)?;
-    begin_reimage(state, ctx.now.into(), &v.id, reimage)?;
+    begin(state, ctx.now.into(), v, reimage)?;
     Ok(Accepted::EMPTY)
 }

@@ -4,11 +4,10 @@
 //! volume before that job has ended ([`Volume::is_settling`]). Nor does anybody get it while a server of this
 //! cloud has it.
 
-use crate::common::need_admin;
 use crate::writers::check_unused;
 use crate::{half_written, move_status, moves, work};
 use cloud_state::volume::{AttachmentsBy, Status, Task, TransfersBy, Volume};
-use cloud_state::{Ctx, Reply, State, Timestamp};
+use cloud_state::{Ctx, Owned, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 
@@ -25,7 +24,7 @@ fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
         v.task = None;
     }
 
-    state.volume.save(v.clone());
+    state.volume.save(v.duplicate());
     match task {
         Some(Task::Restore(backup)) => work::release_backup(&mut state.volume, &backup),
         Some(Task::Revert(snapshot)) => half_written::keep_snapshot(&mut state.volume, now, &snapshot),
@@ -34,7 +33,6 @@ fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
 }
 
 pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
-    need_admin(ctx, "volume_extension:volume_admin_actions:reset_status")?;
     move_status::check_not_restoring(state, &v.id)?;
     let fields = ["status", "attach_status", "migration_status"];
     if fields.iter().all(|name| f.get(name).is_none()) {
@@ -46,7 +44,7 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
         let status = Status::parse(&value.to_lowercase());
         // An offer ends when its volume leaves this status, and no reset brings it back.
         if status == Some(Status::AwaitingTransfer) && v.status != Status::AwaitingTransfer {
-            state.volume.transfers.remove_by(TransfersBy::Volume(&v.id));
+            state.volume.transfers.remove_by_for_cloud(TransfersBy::Volume(&v.id));
         }
 
         v.status =
@@ -70,7 +68,7 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
     if f.text("attach_status", 1..=255)? == Some("detached") {
         move_status::check_idle(state, &v.id)?;
         check_unused(state, &v.id)?;
-        state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
+        state.volume.attachments.remove_by_for_cloud(AttachmentsBy::Volume(&v.id));
     }
 
     let id = v.id.clone();

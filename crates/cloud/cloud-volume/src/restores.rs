@@ -5,7 +5,7 @@ use crate::common::lost;
 use cloud_state::holders::{self, Action};
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{RestoredDisk, Status, Volume};
-use cloud_state::{State, Timestamp};
+use cloud_state::{Owned, State, Timestamp};
 use http_core::Fault;
 
 /// Why a volume cannot be replaced while these servers stand still.
@@ -24,7 +24,7 @@ fn obstacle(state: &State, volume: &Volume, servers: &[String]) -> Option<String
 /// Keeps all other work away from a volume. Only `servers` may have it, and the caller holds those still.
 pub fn hold(state: &mut State, now: Timestamp, id: &str, servers: &[String]) -> Result<RestoredDisk, Fault> {
     let refuse = |why: &str| Fault::conflict(format!("Volume {id} cannot be restored: it {why}."));
-    let volume = state.volume.volumes.get(id).cloned().ok_or_else(|| lost("Volume", id))?;
+    let volume = state.volume.volumes.get(id).map(Owned::for_cloud).ok_or_else(|| lost("Volume", id))?;
 
     if let Some(why) = obstacle(state, &volume, servers) {
         return Err(refuse(&why));
@@ -41,7 +41,7 @@ pub fn hold(state: &mut State, now: Timestamp, id: &str, servers: &[String]) -> 
 
 /// Ends the hold. If `status` is none of the errors, the volume's attachments decide it.
 pub fn release(state: &mut State, now: Timestamp, id: &str, status: Status, why: Option<&str>) {
-    let Some(mut volume) = state.volume.volumes.get(id).cloned() else { return };
+    let Some(mut volume) = state.volume.volumes.get(id).map(Owned::for_cloud) else { return };
 
     if why.is_some() || status == Status::Available {
         volume.why = why.map(str::to_owned);

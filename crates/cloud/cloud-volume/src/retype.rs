@@ -1,7 +1,7 @@
 //! The actions `os-retype` and `os-migrate_volume`: where a volume goes, and whether it may. `moves` takes it
 //! there.
 
-use crate::common::{flag, invalid, need_admin};
+use crate::common::{flag, invalid};
 use crate::moves::{self, own_snapshots};
 use crate::quotas::check_type;
 use crate::{encryption, scheduler, volume_types, writers};
@@ -209,7 +209,6 @@ pub fn check_backend(
 
 /// `os-migrate_volume`. `force_host_copy` chooses between Cinder's ways to copy, and there is one here.
 pub fn migrate(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    need_admin(ctx, "volume_extension:volume_admin_actions:migrate_volume")?;
     flag(f, "force_host_copy")?;
     let is_locked = flag(f, "lock_volume")? == Some(true) && v.status == Status::Available;
     let to = backend_at(state, f.text("host", 0..=255)?)?.clone();

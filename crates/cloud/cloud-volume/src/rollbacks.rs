@@ -4,7 +4,7 @@ use crate::common::lost;
 use cloud_state::compute::Server;
 use cloud_state::holders::{self, Action, Holder};
 use cloud_state::volume::{CopyStatus, Status, Volume};
-use cloud_state::{State, Timestamp};
+use cloud_state::{Owned, State, Timestamp};
 use http_core::Fault;
 
 /// Why a volume cannot go back to its snapshot with this server, until somebody changes that.
@@ -39,7 +39,7 @@ pub fn hold(state: &mut State, now: Timestamp, id: &str) -> Result<Status, Fault
     use Status::{Error, ErrorRestoring, InUse, Reserved};
 
     let all = &state.volume;
-    let volume = all.volumes.get(id).cloned().ok_or_else(|| lost("Volume", id))?;
+    let volume = all.volumes.get(id).map(Owned::for_cloud).ok_or_else(|| lost("Volume", id))?;
     let busy = |why: &str| Fault::conflict(format!("Volume {id} cannot be rolled back while it is {why}."));
 
     if !matches!(volume.status, InUse | Reserved | Error | ErrorRestoring) || volume.task.is_some() {

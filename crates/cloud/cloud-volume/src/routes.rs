@@ -3,10 +3,10 @@
 use crate::common::refusal;
 use crate::groups::{snapshots as group_snapshots, types as group_types};
 use crate::{
-    about, actions, attachments, backups, default_types, encryption, groups, manage, messages, metadata, qos,
-    quotas, records, services, snapshots, transfers, volume_types, volumes,
+    about, actions, attachments, backups, default_types, encryption, groups, manage, messages, metadata,
+    policy as rule, qos, quotas, records, services, snapshots, transfers, volume_types, volumes,
 };
-use cloud_route::route;
+use cloud_route::{route, under};
 use cloud_state::rights::Target;
 use cloud_state::service::May::{self, Everybody, Rule};
 use cloud_state::service::{Absent, Entry, Run, change, read};
@@ -26,15 +26,11 @@ pub fn with_project(path: &str) -> Option<String> {
 
 /// The project that the path names.
 fn named(ctx: &Ctx<'_>, _: &State) -> Target {
-    Target { project: Some(ctx.param("project_id").to_owned()), ..Target::default() }
+    Target::project(ctx.param("project_id"))
 }
 
-fn none(_: &Ctx<'_>, _: &State) -> Target {
-    Target::default()
-}
-
-const OWN: May = Rule("project", named);
-const ADMIN: May = Rule("admin", none);
+const OWN: May = Rule(rule::PROJECT, named);
+const ADMIN: May = under(rule::NO_PROJECT);
 
 const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
     read(path, OWN, run)
@@ -47,7 +43,7 @@ const fn set(method: Method, path: &'static str, run: fn(&Ctx<'_>, &mut State) -
 /// The first route that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, about::versions),
-    read("/v3", Rule("get_version", none), about::version),
+    read("/v3", under(rule::GET_VERSION), about::version),
     // The default types of projects.
     route!(Get, "/v3/default-types", ADMIN, default_types::list where 62..),
     route!(Get, "/v3/default-types/{target_id}", ADMIN, default_types::show where 62..),

@@ -6,17 +6,17 @@
 //! [`attached`] when the server has it, [`begin_detaching`] when the server is asked to give it up,
 //! [`detach`] in the end.
 
-use crate::attachments::{check_free, complete, end, front_end_qos};
+use crate::attachments::{check_free, complete, end_for_cloud, front_end_qos};
 use crate::common::lost;
 use crate::volumes::{self, VolumeSpec};
-use crate::{exports, find, moves};
+use crate::{exports, find, moves, policy as rule};
 use cloud_state::storage::Health;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
     Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, Metadata, Snapshot, SnapshotsBy, Status, Task,
     Volume,
 };
-use cloud_state::{Ctx, State, Timestamp};
+use cloud_state::{Ctx, Owned, State, Timestamp, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -69,7 +69,7 @@ pub fn access(state: &State, attachment: &str) -> Option<Access> {
 
 /// The volume has another device name in its server.
 pub fn set_device(state: &mut State, attachment: &str, device: &str) {
-    if let Some(a) = state.volume.attachments.get(attachment).cloned() {
+    if let Some(a) = state.volume.attachments.get(attachment).map(Owned::for_cloud) {
         state.volume.attachments.put(Attachment { device: Some(device.to_owned()), ..a });
     }
 }
@@ -99,7 +99,7 @@ pub fn reserve(
     server: &str,
     device: Option<&str>,
 ) -> Result<String, Fault> {
-    let v = find::volume(ctx, state, volume)?.clone();
+    let v = find::volume(ctx, state, volume)?.to_change(ctx, rule::VOLUME_ATTACHMENT_CREATE)?;
     check_free(state, &v)?;
 
     // The host's libvirt would wait for that cluster, and has few calls for all of the host's servers.
@@ -180,7 +180,7 @@ fn change(
     attachment: &str,
     f: impl FnOnce(&mut Attachment),
 ) -> Result<(), Fault> {
-    let found = state.volume.attachments.get(attachment).cloned();
+    let found = state.volume.attachments.get(attachment).map(Owned::for_cloud);
     let mut a = found.ok_or_else(|| lost("Volume attachment", attachment))?;
     f(&mut a);
 
@@ -218,8 +218,8 @@ pub fn detach(state: &mut State, now: Timestamp, attachment: &str, delete: bool)
         moves::abandon_swap(state, now, volume);
     }
 
-    end(&mut state.volume, now, attachment);
-    let volume = volume.filter(|_| delete).and_then(|v| state.volume.volumes.get(&v).cloned());
+    end_for_cloud(&mut state.volume, now, attachment);
+    let volume = volume.filter(|_| delete).and_then(|v| state.volume.volumes.get(&v).map(Owned::for_cloud));
     let volume = volume.filter(|v| v.group.is_none());
     if let Some(v) =
         volume.filter(|v| state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_none())
@@ -227,6 +227,6 @@ pub fn detach(state: &mut State, now: Timestamp, attachment: &str, delete: bool)
         // (One with snapshots stays, like one in a group: its owner wanted to keep it.)
         let is_going = |s: &Snapshot| s.is_busy && s.status == CopyStatus::Deleting;
         let cascade = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).all(is_going);
-        let _ = volumes::begin_delete(now, state, &v, cascade, true);
+        let _ = volumes::begin_delete(now, state, v, cascade, true);
     }
 }

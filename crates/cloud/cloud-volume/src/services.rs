@@ -1,7 +1,7 @@
 //! Backends as administrators see Cinder's: services, hosts, pools and capabilities.
 
-use crate::common::{ZONE, need_admin, whole};
-use crate::{scheduler, volume_types};
+use crate::common::{ZONE, whole};
+use crate::{policy as rule, scheduler, volume_types};
 use cloud_state::storage::{Backend, Storage};
 use cloud_state::table::Row;
 use cloud_state::volume::{SnapshotsBy, VolumesBy};
@@ -43,7 +43,7 @@ fn services<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<Service<'s>> {
 
 /// `GET /v3/{project_id}/os-services`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    need_admin(ctx, "volume_extension:services:index")?;
+    rule::SERVICES_INDEX.check(ctx)?;
     let fits = |name: &str, value: &str| ctx.request.query(name).is_none_or(|wanted| wanted == value);
     let is_wanted = |s: &Service<'_>| {
         fits("binary", s.binary) && (fits("host", &s.host) || fits("host", Backend::MACHINE))
@@ -77,7 +77,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `PUT /v3/{project_id}/os-services/{what}`. A disabled backend gets no new volumes, and serves the rest.
 pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    need_admin(ctx, "volume_extension:services:update")?;
+    rule::SERVICES_UPDATE.check(ctx)?;
     let all = whole(ctx)?;
     let what = ctx.param("what");
     let f = Fields(&all);
@@ -115,7 +115,7 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `GET /v3/{project_id}/scheduler-stats/get_pools`.
 pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
-    need_admin(ctx, "scheduler_extension:scheduler_stats:get_pools")?;
+    rule::SCHEDULER_EXTENSION_SCHEDULER_STATS_GET_POOLS.check(ctx)?;
     let all = &state.volume;
     let mut backends: Vec<&Backend> =
         all.storage().backends.values().filter(|b| b.disabled.is_none()).collect();
@@ -156,7 +156,7 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `GET /v3/{project_id}/os-hosts`.
 pub fn hosts(ctx: &Ctx<'_>, state: &State) -> Reply {
-    need_admin(ctx, "volume_extension:hosts")?;
+    rule::HOSTS.check(ctx)?;
     let is_in_zone =
         |s: &Service<'_>| ctx.request.query("zone").is_none_or(|zone| zone.is_empty() || zone == s.zone());
     let all = services(ctx, state).into_iter().filter(|s| is_in_zone(s) && s.disabled().is_none()).map(|s| {
@@ -179,7 +179,7 @@ fn named<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Backend, Fault> {
 
 /// `GET /v3/{project_id}/os-hosts/{host}`: what each project has there.
 pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
-    need_admin(ctx, "volume_extension:hosts")?;
+    rule::HOSTS.check(ctx)?;
     let all = &state.volume;
     let backend = named(ctx, state)?;
 
@@ -206,7 +206,7 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `GET /v3/{project_id}/capabilities/{host}`.
 pub fn capabilities(ctx: &Ctx<'_>, state: &State) -> Reply {
-    need_admin(ctx, "volume_extension:capabilities")?;
+    rule::CAPABILITIES.check(ctx)?;
     let all = scheduler::capabilities(ctx.local, &state.volume, named(ctx, state)?);
     let property =
         |title, description| json!({"title": title, "description": description, "type": "boolean"});

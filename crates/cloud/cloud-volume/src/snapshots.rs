@@ -1,14 +1,14 @@
 //! Snapshots of volumes.
 
-use crate::common::{Body, CountedPage, counted_page, is_admin, listable, need_admin, whole};
+use crate::common::{Body, CountedPage, counted_page, listable, whole};
 use crate::quotas::check;
-use crate::{find, move_status, writers};
+use crate::{find, move_status, policy as rule, writers};
 use cloud_api::volume::snapshots::{self as api, NewSnapshot, SnapshotResponse, SnapshotUpdate};
 use cloud_api::{Accepted, Success};
 use cloud_route::Deferred;
 use cloud_state::holders::{self, Action};
 use cloud_state::volume::{CopyStatus, Metadata, Snapshot, SnapshotsBy, Status, Task, Volume};
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault, Fields};
 
 fn view(s: &Snapshot) -> api::Snapshot {
@@ -144,7 +144,8 @@ pub fn update(
     state: &mut State,
     Deferred(body): Deferred<Body<SnapshotUpdate>>,
 ) -> Result<Success<SnapshotResponse>, Halt> {
-    let mut s = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
+    let mut s =
+        find::snapshot(ctx, state, ctx.param("snapshot_id"))?.to_change(ctx, rule::VOLUME_UPDATE_SNAPSHOT)?;
     let Body(update) = body?;
 
     s.name = update.name?.unwrap_or(s.name);
@@ -176,24 +177,26 @@ pub fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) 
 
 /// `DELETE /v3/{project_id}/snapshots/{snapshot_id}`. Volumes that were made of it stay whole.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
-    let snapshot = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
+    let snapshot =
+        find::snapshot(ctx, state, ctx.param("snapshot_id"))?.to_change(ctx, rule::VOLUME_DELETE_SNAPSHOT)?;
     begin_delete(ctx, state, snapshot, false)?;
     Ok(Accepted::EMPTY)
 }
 
 /// `POST /v3/{project_id}/snapshots/{snapshot_id}/action`.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut s = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
+    let s = find::snapshot(ctx, state, ctx.param("snapshot_id"))?;
     let all = whole(ctx)?;
     let f = Fields(&all);
 
     if all.contains_key("os-force_delete") {
-        need_admin(ctx, "volume_extension:snapshot_admin_actions:force_delete")?;
+        let s = s.to_change(ctx, rule::SNAPSHOT_ADMIN_ACTIONS_FORCE_DELETE)?;
         begin_delete(ctx, state, s, true)?;
         return Ok(Answer::empty(202));
     }
     if all.contains_key("os-unmanage") {
-        return unmanage(ctx, state, &s);
+        let s = s.to_change(ctx, rule::SNAPSHOT_EXTENSION_SNAPSHOT_UNMANAGE)?;
+        return unmanage(state, s);
     }
 
     let reset = f.object("os-reset_status")?;
@@ -204,10 +207,14 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
     let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
 
-    match reset {
-        Some(_) => need_admin(ctx, "volume_extension:snapshot_admin_actions:reset_status")?,
-        None if is_admin(ctx) => {}
-        None => check_reported(&s, status)?,
+    let rule = if reset.is_some() {
+        rule::SNAPSHOT_ADMIN_ACTIONS_RESET_STATUS
+    } else {
+        rule::UPDATE_SNAPSHOT_STATUS
+    };
+    let mut s = s.to_change(ctx, rule)?;
+    if !ctx.caller().is_admin() {
+        check_reported(&s, status)?;
     }
 
     s.status = status;
@@ -240,8 +247,7 @@ fn check_reported(s: &Snapshot, status: CopyStatus) -> Result<(), Fault> {
 }
 
 /// The record goes, and the snapshot stays in its image.
-fn unmanage(ctx: &Ctx<'_>, state: &mut State, s: &Snapshot) -> Reply {
-    need_admin(ctx, "snapshot_extension:snapshot_unmanage")?;
+fn unmanage(state: &mut State, s: Snapshot) -> Reply {
     let is_at_rest = matches!(s.status, CopyStatus::Available | CopyStatus::Error) && !s.is_busy;
     let is_held = holders::refusal(state, Action::UnmanageSnapshot, &s.id, &[]).is_some();
     if !is_at_rest || s.group_snapshot.is_some() || is_held {
@@ -250,6 +256,6 @@ fn unmanage(ctx: &Ctx<'_>, state: &mut State, s: &Snapshot) -> Reply {
         return Err(Fault::bad_request(message).into());
     }
 
-    state.volume.drop_row::<Snapshot>(&s.id);
+    state.volume.drop_row(s);
     Ok(Answer::empty(202))
 }

@@ -6,10 +6,10 @@
 
 use crate::retype::{check_attachments, refuse, source};
 use crate::swap_end::set_bond;
-use crate::{encryption, exports, find, move_status, moves, servers, writers};
+use crate::{encryption, exports, find, move_status, moves, policy as rule, servers, writers};
 use cloud_state::holders::Action;
 use cloud_state::volume::{AttachmentStatus, AttachmentsBy, Move, MovePhase, SnapshotsBy, Swap, Volume};
-use cloud_state::{Ctx, State};
+use cloud_state::{Ctx, Owned, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -56,10 +56,11 @@ pub fn begin_swap(
     [old, new]: [&str; 2],
     action: String,
 ) -> Result<String, Fault> {
-    let old = find::volume(ctx, state, old)?.clone();
+    let mut old = find::volume(ctx, state, old)?.to_change(ctx, rule::VOLUME_ATTACHMENT_DELETE)?;
 
     // This id is in the body, so it gets 400.
-    let new = find::volume(ctx, state, new).map_err(|fault| Fault::bad_request(fault.message))?.clone();
+    let new = find::volume(ctx, state, new).map_err(|fault| Fault::bad_request(fault.message))?;
+    let new = new.to_change(ctx, rule::VOLUME_ATTACHMENT_CREATE)?;
     check_request(state, server, &old, &new)?;
     state.check_level(CloudLevel::V3, "a swap of volumes")?;
     move_status::check_idle(state, &old.id)?;
@@ -73,7 +74,7 @@ pub fn begin_swap(
     let backend = source(state, &new, "swap")?.name.clone();
     check_new(state, &old, &new)?;
     let attachment = servers::reserve(ctx, state, &new.id, server, None)?;
-    state.volume.save(Volume { why: None, since: ctx.now.into(), ..old.clone() });
+    state.volume.save(Volume { why: None, since: ctx.now.into(), ..old.duplicate() });
     set_bond(state, ctx.now.into(), &old.id, AttachmentStatus::Detaching);
     let swap = Swap { volume: old.id.clone(), new_volume: new.id, attachment: attachment.clone(), action };
     state.volume.swaps.put(swap);

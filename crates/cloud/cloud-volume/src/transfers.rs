@@ -3,6 +3,7 @@
 use crate::common::{Body, CountedPage, counted_page, invalid, links_of, listable, lost, project};
 use crate::find;
 use crate::moves::own_snapshots;
+use crate::policy as rule;
 use crate::quotas::{check, check_size};
 use cloud_api::volume::transfers::{self as api, AcceptTransfer, NewTransfer, TransferResponse};
 use cloud_api::{Accepted, Success};
@@ -11,7 +12,7 @@ use cloud_state::list::Candidates;
 use cloud_state::volume::{
     BootSettings, Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume,
 };
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use data_encoding::HEXLOWER;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -74,7 +75,7 @@ fn any<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Transfer, Fault> {
 
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Transfer, Fault> {
     let found = any(ctx, state)?;
-    if crate::common::sees(ctx, &found.from) { Ok(found) } else { Err(lost("Transfer", &found.id)) }
+    if ctx.caller().sees(&found.from) { Ok(found) } else { Err(lost("Transfer", &found.id)) }
 }
 
 /// `GET /v3/{project_id}/os-volume-transfer/{transfer_id}`.
@@ -94,7 +95,7 @@ pub fn create(
         return Err(invalid("no_snapshots needs microversion 3.55").into());
     }
 
-    let v = find::volume(ctx, state, &new.volume_id?)?.clone();
+    let v = find::volume(ctx, state, &new.volume_id?)?.to_change(ctx, rule::VOLUME_CREATE_TRANSFER)?;
     if v.status != Status::Available {
         return Err(Fault::bad_request("Invalid volume: status must be available").into());
     }
@@ -114,7 +115,7 @@ pub fn create(
     }
 
     // An offer that has outlived a reset of the status must not come to life again.
-    state.volume.transfers.remove_by(TransfersBy::Volume(&v.id));
+    state.volume.transfers.remove_by_for_cloud(TransfersBy::Volume(&v.id));
 
     let key = HEXLOWER.encode(&ctx.random()[..KEY_LEN / 2]);
     let transfer = Transfer {
@@ -152,7 +153,12 @@ fn is_open(all: &Tables, t: &Transfer, v: &Volume) -> bool {
 }
 
 fn free(ctx: &Ctx<'_>, state: &mut State, volume: &str) {
-    let v = state.volume.volumes.get(volume).filter(|v| v.status == Status::AwaitingTransfer).cloned();
+    let v = state
+        .volume
+        .volumes
+        .get(volume)
+        .filter(|v| v.status == Status::AwaitingTransfer)
+        .map(Owned::for_cloud);
     if let Some(v) = v {
         state.volume.save(Volume { status: Status::Available, updated: Some(ctx.now.into()), ..v });
     }
@@ -160,12 +166,12 @@ fn free(ctx: &Ctx<'_>, state: &mut State, volume: &str) {
 
 /// `DELETE /v3/{project_id}/os-volume-transfer/{transfer_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
-    let t = find(ctx, state)?.clone();
+    let t = find(ctx, state)?.to_change(ctx, rule::VOLUME_DELETE_TRANSFER)?;
     let holds_volume = state.volume.volumes.get(&t.volume).is_some_and(|v| is_open(&state.volume, &t, v));
-    state.volume.transfers.remove(&t.id);
     if holds_volume {
         free(ctx, state, &t.volume);
     }
+    state.volume.transfers.delete(t);
     Ok(Accepted::EMPTY)
 }
 
@@ -175,7 +181,7 @@ pub fn accept(
     state: &mut State,
     Deferred(body): Deferred<Body<AcceptTransfer>>,
 ) -> Result<Accepted<api::TransferSummaryResponse>, Halt> {
-    let t = any(ctx, state)?.clone();
+    let t = any(ctx, state)?.to_change(ctx, rule::VOLUME_ACCEPT_TRANSFER)?;
     let Body(acceptance) = body?;
     let key = acceptance.auth_key?;
     if !bool::from(key.as_bytes().ct_eq(t.key.as_bytes())) {
@@ -185,7 +191,12 @@ pub fn accept(
 
     let project = project(ctx)?;
     let user = ctx.caller().token.user.clone();
-    let v = state.volume.volumes.get(&t.volume).ok_or_else(|| lost("Volume", &t.volume))?.clone();
+    let v = state
+        .volume
+        .volumes
+        .get(&t.volume)
+        .ok_or_else(|| lost("Volume", &t.volume))?
+        .to_change(ctx, rule::VOLUME_ACCEPT_TRANSFER)?;
     if !is_open(&state.volume, &t, &v) {
         let message =
             format!("Invalid volume: Transfer {} is no longer offered: its volume was reset.", t.id);
@@ -196,7 +207,7 @@ pub fn accept(
         check_snapshots_can_stay(state, &v)?;
     }
     let (staying, snapshots): (Vec<Snapshot>, Vec<Snapshot>) =
-        own_snapshots(&state.volume, &v).cloned().partition(|_| t.no_snapshots);
+        own_snapshots(&state.volume, &v).map(Owned::for_cloud).partition(|_| t.no_snapshots);
 
     if project != v.project {
         check_size(state, &project, v.size)?;
@@ -214,7 +225,7 @@ pub fn accept(
 
     let volume = v.id.clone();
     state.volume.save(Volume { project, user, ..v });
-    state.volume.transfers.remove_by(TransfersBy::Volume(&volume));
+    state.volume.transfers.remove_by_for_cloud(TransfersBy::Volume(&volume));
     free(ctx, state, &volume);
     Ok(Accepted::new(api::TransferSummaryResponse { transfer: summary(ctx, &t) }))
 }

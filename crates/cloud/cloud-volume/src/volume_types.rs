@@ -1,9 +1,9 @@
 //! Types of volumes, with their extra specs and the projects that may use private ones.
 
 use crate::common::{
-    CountedPage, body, checked, counted_page, display_text, flag, invalid, is_admin, lost, metadata,
-    need_admin, whole,
+    CountedPage, body, checked, counted_page, display_text, flag, invalid, lost, metadata, whole,
 };
+use crate::policy as rule;
 use cloud_api::Success;
 use cloud_api::volume::types::{self as api, VolumeTypeResponse};
 use cloud_state::list::Candidates;
@@ -22,13 +22,15 @@ const OPEN_SPECS: &[&str] = &["multiattach", "replication_enabled", "RESKEY:avai
 fn is_open(ctx: &Ctx<'_>, volume_type: &VolumeType) -> bool {
     let project = ctx.caller().project();
     volume_type.is_public
-        || is_admin(ctx)
+        || ctx.caller().is_admin()
         || project.is_some_and(|p| volume_type.projects.iter().any(|o| o == p))
 }
 
 fn visible_specs(ctx: &Ctx<'_>, volume_type: &VolumeType) -> Metadata {
     let mut specs = volume_type.specs.clone();
-    specs.retain(|key, _| is_admin(ctx) || OPEN_SPECS.contains(&key.as_str()));
+    specs.retain(|key, _| {
+        rule::TYPES_EXTRA_SPECS_READ_SENSITIVE.allows(ctx) || OPEN_SPECS.contains(&key.as_str())
+    });
     specs
 }
 
@@ -39,7 +41,7 @@ fn view(ctx: &Ctx<'_>, volume_type: &VolumeType) -> api::VolumeType {
         is_public: volume_type.is_public,
         description: volume_type.description.clone(),
         extra_specs: visible_specs(ctx, volume_type),
-        qos_specs_id: is_admin(ctx).then(|| volume_type.qos.clone()),
+        qos_specs_id: rule::ACCESS_TYPES_QOS_SPECS_ID.allows(ctx).then(|| volume_type.qos.clone()),
         access_is_public: volume_type.is_public,
     }
 }
@@ -107,7 +109,7 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s VolumeType, Fault> {
 
 /// The path's type, for an administrator.
 pub fn find_own(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
-    need_admin(ctx, "volume_extension:types_manage")?;
+    rule::TYPES_MANAGE.check(ctx)?;
     find(ctx, state).cloned()
 }
 
@@ -146,7 +148,7 @@ fn free_name(state: &State, name: &str) -> Result<(), Fault> {
 
 /// `POST /v3/{project_id}/types`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    need_admin(ctx, "volume_extension:type_create")?;
+    rule::TYPE_CREATE.check(ctx)?;
     let body = body(ctx, "volume_type")?;
     let f = Fields(&body);
     let name = f.need_text("name", 1..=255)?.trim().to_owned();

@@ -1,12 +1,13 @@
 //! Volumes: making, showing, listing, changing, deleting.
 
 use crate::common::{
-    Body, CountedPage, check_zone, counted_page, invalid, is_admin, links_of, listable, lost, project,
-    service_id,
+    Body, CountedPage, check_zone, counted_page, invalid, links_of, listable, lost, project, service_id,
 };
 use crate::hints::Affinity;
 use crate::quotas::{check, check_size};
-use crate::{encryption, find, move_status, moves, scheduler, snapshots, volume_types, work, writers};
+use crate::{
+    encryption, find, move_status, moves, policy as rule, scheduler, snapshots, volume_types, work, writers,
+};
 use cloud_api::volume::volumes::{self as api, NewVolume, VolumeResponse, VolumeUpdate};
 use cloud_api::{Accepted, Success};
 use cloud_image as image;
@@ -19,7 +20,7 @@ use cloud_state::volume::{
     Attachment, AttachmentStatus, AttachmentsBy, BootSettings, CopyStatus, Metadata, Origin, Placement,
     SnapshotsBy, Status, Task, TransfersBy, Volume, VolumesBy,
 };
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Owned, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
 use serde_json::{Map, Value, json};
@@ -42,7 +43,7 @@ fn attachment_view(a: &Attachment) -> api::Attachment {
 /// As `POST` and `PUT` show a volume; `GET` has more.
 pub fn view(ctx: &Ctx<'_>, state: &State, v: &Volume) -> api::Volume {
     let all = &state.volume;
-    let admin = is_admin(ctx);
+    let admin = ctx.caller().is_admin();
     let has = |a: &&Attachment| matches!(a.status, AttachmentStatus::Attached | AttachmentStatus::Detaching);
     let attachments = all.attachments.by(AttachmentsBy::Volume(&v.id)).filter(has);
     let mut metadata: Metadata = v.metadata.clone();
@@ -88,7 +89,7 @@ pub fn view(ctx: &Ctx<'_>, state: &State, v: &Volume) -> api::Volume {
 
 /// As `GET` shows it.
 fn full_view(ctx: &Ctx<'_>, state: &State, v: &Volume) -> api::Volume {
-    let admin = is_admin(ctx);
+    let admin = ctx.caller().is_admin();
     let short = view(ctx, state, v);
     let name_id = v.placement.image.as_deref().and_then(|image| image.strip_prefix("volume-"));
 
@@ -343,7 +344,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
     if let Some(Task::Restore(backup)) = &v.task {
         hold(&mut state.volume, backup);
     }
-    state.volume.save(v.clone());
+    state.volume.save(v.duplicate());
     Ok(v)
 }
 
@@ -386,7 +387,7 @@ pub fn create(
     if let Some(group) = new.group_id? {
         find::group(ctx, state, &group)?.check_member(&volume).map_err(invalid)?;
         volume.group = Some(group);
-        state.volume.save(volume.clone());
+        state.volume.save(volume.duplicate());
     }
 
     // Cinder schedules after its response, so that shows no failure.
@@ -400,7 +401,7 @@ pub fn update(
     state: &mut State,
     Deferred(body): Deferred<Body<VolumeUpdate>>,
 ) -> Result<Success<VolumeResponse>, Halt> {
-    let mut v = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
+    let mut v = find::volume(ctx, state, ctx.param("volume_id"))?.to_change(ctx, rule::VOLUME_UPDATE)?;
     let Body(update) = body?;
 
     v.name = update.name?.unwrap_or(v.name);
@@ -423,7 +424,7 @@ pub fn is_deletable(status: Status) -> bool {
 pub fn begin_delete(
     now: Timestamp,
     state: &mut State,
-    v: &Volume,
+    v: Volume,
     cascade: bool,
     force: bool,
 ) -> Result<(), Fault> {
@@ -455,7 +456,7 @@ pub fn begin_delete(
     // An image that has not become the volume's is still its maker's.
     let is_unmanaged = matches!(v.task, Some(Task::Manage(_))) || v.status == Status::ErrorManaging;
     if v.placement.backend.is_none() || is_unmanaged {
-        work::forget(all, &v.id);
+        work::forget(all, v);
         return Ok(());
     }
 
@@ -463,27 +464,27 @@ pub fn begin_delete(
         status: Status::Deleting,
         task: Some(Task::Delete),
         // A reset of the status may yet call the deletion off.
-        undo_snapshot: crate::half_written::undo_snapshot(v),
+        undo_snapshot: crate::half_written::undo_snapshot(&v),
         since: now,
         why: None,
         updated: Some(now),
-        ..v.clone()
+        ..v
     };
 
-    all.transfers.remove_by(TransfersBy::Volume(&v.id));
+    all.transfers.remove_by_for_cloud(TransfersBy::Volume(&v.id));
     all.save(v);
     Ok(())
 }
 
 /// `DELETE /v3/{project_id}/volumes/{volume_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
-    let volume = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
+    let volume = find::volume(ctx, state, ctx.param("volume_id"))?.to_change(ctx, rule::VOLUME_DELETE)?;
     let cascade = ctx.request.boolean("cascade")? == Some(true);
     let force = ctx.is_from(23) && ctx.request.boolean("force")? == Some(true);
     if force {
-        crate::common::need_admin(ctx, "volume:force_delete")?;
+        rule::VOLUME_FORCE_DELETE.check(ctx)?;
     }
 
-    begin_delete(ctx.now.into(), state, &volume, cascade, force)?;
+    begin_delete(ctx.now.into(), state, volume, cascade, force)?;
     Ok(Accepted::EMPTY)
 }

@@ -15,7 +15,7 @@ use cloud_state::volume::{
     AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Origin, RestoreKeys, Saved, ServerSnapshotsBy,
     Snapshot, SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumeJob, VolumesBy,
 };
-use cloud_state::{State, Timestamp};
+use cloud_state::{Owned, State, Timestamp};
 use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
@@ -210,19 +210,19 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
 
     match kind {
         "volume" if is_wanted => {
-            if let Some(v) = all.volumes.get(id).cloned() {
+            if let Some(v) = all.volumes.get(id).map(Owned::for_cloud) {
                 let end = end(v.since);
                 volume_ended(all, now, v, end);
             }
         }
         "snapshot" if is_wanted => {
-            if let Some(s) = all.snapshots.get(id).cloned() {
+            if let Some(s) = all.snapshots.get(id).map(Owned::for_cloud) {
                 let end = end(s.since);
                 snapshot_ended(all, now, s, end);
             }
         }
         "backup" if is_wanted => {
-            if let Some(b) = all.backups.get(id).cloned() {
+            if let Some(b) = all.backups.get(id).map(Owned::for_cloud) {
                 let end = end(b.since);
                 backup_ended(all, now, b, end);
             }
@@ -244,17 +244,19 @@ enum End {
 }
 
 /// Removes a volume's record, and all that hangs on it.
-pub fn forget(all: &mut Tables, volume: &str) {
-    let snapshots: Vec<String> =
-        all.snapshots.by(SnapshotsBy::Volume(volume)).map(|s| s.id.clone()).collect();
-    snapshots.iter().for_each(|s| all.drop_row::<Snapshot>(s));
-    all.attachments.remove_by(AttachmentsBy::Volume(volume));
-    all.transfers.remove_by(TransfersBy::Volume(volume));
+pub fn forget(all: &mut Tables, v: Volume) {
+    let volume = &v.id;
+    for snapshot in all.snapshots.by(SnapshotsBy::Volume(volume)).map(Owned::for_cloud).collect::<Vec<_>>() {
+        all.drop_row(snapshot);
+    }
+
+    all.attachments.remove_by_for_cloud(AttachmentsBy::Volume(volume));
+    all.transfers.remove_by_for_cloud(TransfersBy::Volume(volume));
     all.sharing.remove(volume);
     all.exports.remove(volume);
     all.move_results.remove(volume);
     all.unchecked.remove(volume);
-    all.drop_row::<Volume>(volume);
+    all.drop_row(v);
 }
 
 /// Sets the status and the next task of a volume whose task has failed for good.
@@ -306,7 +308,7 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
             }
             v.updated = Some(now);
         }
-        End::Done if task == Task::Delete => return forget(all, &v.id),
+        End::Done if task == Task::Delete => return forget(all, v),
         End::Done if v.is_settling() => half_written::end_settling(&mut v),
         End::Done => {
             match &task {
@@ -345,7 +347,7 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
 pub(crate) fn release_backup(all: &mut Tables, backup: &str) {
     let is_free =
         |b: &&Backup| b.status == CopyStatus::Restoring && !holders::has_reading_volume(all, backup);
-    if let Some(b) = all.backups.get(backup).filter(is_free).cloned() {
+    if let Some(b) = all.backups.get(backup).filter(is_free).map(Owned::for_cloud) {
         all.save(Backup { status: CopyStatus::Available, ..b });
     }
 }
@@ -373,7 +375,7 @@ fn copy_ended(status: CopyStatus, why: &mut Option<String>, end: End) -> Option<
 fn snapshot_ended(all: &mut Tables, now: Timestamp, mut s: Snapshot, end: End) {
     let before = (s.why.clone(), s.is_busy);
     let Some((status, is_busy)) = copy_ended(s.status, &mut s.why, end) else {
-        return all.drop_row::<Snapshot>(&s.id);
+        return all.drop_row(s);
     };
     if (s.why.clone(), is_busy) == before {
         return;
@@ -391,7 +393,7 @@ fn backup_ended(all: &mut Tables, now: Timestamp, mut b: Backup, end: End) {
     let before = (b.why.clone(), b.is_busy);
     let was_new = b.status == CopyStatus::Creating;
     let Some((status, is_busy)) = copy_ended(b.status, &mut b.why, end) else {
-        return all.drop_row::<Backup>(&b.id);
+        return all.drop_row(b);
     };
     if (b.why.clone(), is_busy) == before {
         return;

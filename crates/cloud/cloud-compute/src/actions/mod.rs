@@ -31,9 +31,9 @@ use cloud_api::{Accepted, Json, Minor, Success, is_offered};
 use cloud_proxies::addresses;
 use cloud_route::Act;
 use cloud_state::compute::{DiskJob, NewDisk, Plug, Server, Step, TaskState, VmState};
-use cloud_state::rights::{Rule, Target};
+use cloud_state::rights::Rule;
 use cloud_state::service::Signature;
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use host_state::Power;
 use http_core::{Fault, Fields};
 use levels::CloudLevel;
@@ -130,12 +130,6 @@ const MAY_START_GUEST: &[&str] = &[
     "restore",
 ];
 
-/// The rules that actions need.
-#[cfg(test)]
-pub fn rules() -> impl Iterator<Item = &'static str> {
-    ACTIONS.iter().map(|action| action.rule.0)
-}
-
 /// Those of the actions that this microversion has.
 pub fn signatures(minor: Minor) -> Vec<Signature> {
     ACTIONS
@@ -147,7 +141,7 @@ pub fn signatures(minor: Minor) -> Vec<Signature> {
 
 /// `POST /servers/{server_id}/action`.
 pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let s = find(ctx, state)?.clone();
+    let s = find(ctx, state)?;
     let mut fields = Fields::whole(ctx.request)?.into_iter();
     let (Some((name, arguments)), None) = (fields.next(), fields.next()) else {
         return Err(Fault::bad_request("There is no such action").into());
@@ -160,8 +154,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         .into());
     };
 
-    let target = Target { project: Some(s.project.clone()), user: Some(s.user.clone()), ..Target::default() };
-    rule::enforce(ctx, action.rule, &target)?;
+    let s = s.to_change(ctx, action.rule)?;
     if action.when_locked == WhenLocked::Refused {
         check_lock(ctx, &s)?;
     }
@@ -292,7 +285,7 @@ fn remove_group(
 }
 
 fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Lock) -> Result<Accepted, Halt> {
-    let is_admin = ctx.caller().has("admin");
+    let is_admin = ctx.caller().is_admin();
     if s.locked_by_admin && !is_admin {
         return Ok(Accepted::EMPTY);
     }
@@ -305,10 +298,8 @@ fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Lock) -> Result<A
 }
 
 fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<Accepted, Halt> {
-    if s.locked_by_admin && !ctx.caller().has("admin") {
-        let message =
-            "Policy doesn't allow os_compute_api:os-lock-server:unlock:unlock_override to be performed.";
-        return Err(Fault::forbidden(message).into());
+    if s.locked_by_admin {
+        rule::UNLOCK_OVERRIDE.check(ctx)?;
     }
 
     s.locked_by_admin = false;
@@ -555,7 +546,7 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> 
 
     check(&s, "unshelve", &[VmState::Shelved, VmState::ShelvedOffloaded])?;
     if let Some(host) = &args.host {
-        create::check_destination(ctx, state, host, "os_compute_api:os-shelve:unshelve_to_host")?;
+        create::check_destination(ctx, state, host, rule::UNSHELVE_TO_HOST)?;
     }
 
     match args.availability_zone {

@@ -23,7 +23,7 @@ use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
 use cloud_state::storage::Location;
 use cloud_state::vault::mac;
 use cloud_state::volume::Volume;
-use cloud_state::{State, Timestamp, uuid_of};
+use cloud_state::{Owned, State, Timestamp, uuid_of};
 use host_state::Power;
 use host_state::metadata::ConfigDrive;
 use types::Utime;
@@ -72,7 +72,7 @@ pub fn begin(
 
     // A deletion may end within this change. Until the server is stored as going, it holds its volumes.
     if server.is_going() {
-        state.compute.save(server.clone());
+        state.compute.save(server.duplicate());
     }
     enter(state, server, now);
 }
@@ -221,7 +221,8 @@ fn is_left_over(state: &State, s: &Server) -> bool {
 /// A host is down. Servers that shall go do not wait for it.
 pub fn without(state: &mut State, host: &str, now: Timestamp) {
     let waits = |s: &&Server| s.is_going() && s.step() == Some(&Step::Host(Power::Gone));
-    let all: Vec<Server> = state.compute.servers.by(ServersBy::Host(host)).filter(waits).cloned().collect();
+    let all: Vec<Server> =
+        state.compute.servers.by(ServersBy::Host(host)).filter(waits).map(Owned::for_cloud).collect();
     all.into_iter().for_each(|s| enter(state, s, now));
 }
 
@@ -505,7 +506,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
 
     let JobSpec::Disks(done) = &job.spec else { return };
     let Some(id) = job.key.strip_prefix(JOB_PREFIX) else { return };
-    let Some(server) = state.compute.servers.get(id).cloned() else { return };
+    let Some(server) = state.compute.servers.get(id).map(Owned::for_cloud) else { return };
 
     // The server may have got another task while the job ran. `snapshot_steps` ends the steps of its own.
     if disk_job(state, &server).as_ref() != Some(done) || matches!(done, DiskJob::Snapshot(_)) {
@@ -537,7 +538,7 @@ fn record_volume_extension(state: &mut State, server: &Server, now: Timestamp) {
 pub fn check_timeouts(state: &mut State, now: Timestamp) {
     let is_due = |s: &&Server| s.deadline().is_some_and(|deadline| deadline < now);
     let due: Vec<Server> =
-        state.compute.servers.by(ServersBy::Deadline).take_while(is_due).cloned().collect();
+        state.compute.servers.by(ServersBy::Deadline).take_while(is_due).map(Owned::for_cloud).collect();
     for mut s in due {
         // These waits have time limits of their own.
         if (waits_for_holder(state, &s) || start_order::awaits_turn(&state.compute, &s))

@@ -1,13 +1,14 @@
 //! Consoles of a server: its serial port with its log, and its graphical console.
 
 use crate::common::{self, find};
+use crate::policy as rule;
 use cloud_api::Success;
 use cloud_api::compute::actions::{
     Console, ConsoleOutput, ConsoleProtocol, ConsoleRequest, CreateRemoteConsole, GetConsoleOutput,
     GetVncConsole, RemoteConsoleResponse, VncConsoleResponse,
 };
 use cloud_state::compute::{ConsoleToken, Server};
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use host_state::{Power, QuestionKind};
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
@@ -81,7 +82,7 @@ pub fn create(
     state: &mut State,
     body: CreateRemoteConsole,
 ) -> Result<Success<RemoteConsoleResponse>, Halt> {
-    let s = find(ctx, state)?.clone();
+    let s = find(ctx, state)?.to_change(ctx, rule::REMOTE_CONSOLES)?;
     Ok(Success::new(RemoteConsoleResponse { remote_console: open(ctx, state, &s, body.remote_console)? }))
 }
 

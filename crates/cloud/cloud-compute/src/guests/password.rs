@@ -7,13 +7,14 @@ use super::guest;
 use crate::actions::action_steps;
 use crate::common::{self, find};
 use crate::hosts::agents;
+use crate::policy as rule;
 use crate::servers::history;
 use cloud_api::compute::actions::ChangePassword;
 use cloud_api::compute::service::Password;
 use cloud_api::{Accepted, NoContent, Success};
 use cloud_state::compute::{GuestRecord, Server, VmState};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Halt, Reply, State};
+use cloud_state::{Ctx, Halt, Owned, Reply, State, ToChange};
 use host_state::metadata::PASSWORD_BYTES_MAX;
 use host_state::source::Credential;
 use host_state::{PostedPassword, QuestionKind};
@@ -36,7 +37,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<Password>, Halt> {
 
 /// `DELETE /servers/{server_id}/os-server-password`. The guest may post another one then.
 pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let s = find(ctx, state)?.clone();
+    let s = find(ctx, state)?.to_change(ctx, rule::SERVER_PASSWORD_CLEAR)?;
     if stored(state, &s).is_some() {
         store(state, &s, None);
     }
@@ -75,7 +76,7 @@ pub fn post(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let host = agents::host(ctx, state)?;
     let PostedPassword { server, password } = agents::body(ctx)?;
     let is_there = |s: &&Server| s.ended.is_none() && s.host.as_ref() == Some(&host.name);
-    let s = state.compute.servers.get(&server).filter(is_there).cloned();
+    let s = state.compute.servers.get(&server).filter(is_there).map(Owned::for_cloud);
     let s = s.ok_or_else(|| Fault::not_found("This host has no such server."))?;
 
     if !(1..=PASSWORD_BYTES_MAX).contains(&password.len()) {

@@ -5,7 +5,7 @@
 
 use cloud_state::compute::{Hosts, OrderedStart, SUSPICION, Server, ServersBy, StartPhase, Tables};
 use cloud_state::table::Row;
-use cloud_state::{State, Timestamp};
+use cloud_state::{Owned, State, Timestamp};
 use host_state::Power;
 use host_state::restart::RestartPolicy;
 use std::collections::BTreeMap;
@@ -34,7 +34,8 @@ fn enter(all: &mut Tables, server: &Server, phase: StartPhase, now: Timestamp) {
 
 /// A server has lost its guest with its host.
 pub fn enqueue(state: &mut State, id: &str, now: Timestamp) {
-    let server = state.compute.servers.get(id).filter(|server| order_of(server).is_some()).cloned();
+    let server =
+        state.compute.servers.get(id).filter(|server| order_of(server).is_some()).map(Owned::for_cloud);
     if let Some(server) = server.filter(|_| state.level() >= OrderedStart::SINCE) {
         enter(&mut state.compute, &server, StartPhase::Waiting, now);
     }
@@ -109,7 +110,7 @@ pub fn advance(all: &mut Tables, hosts: &Hosts, now: Utime) {
     let time = Timestamp::from(now);
     let mut waiting = Vec::new();
     for row in all.ordered_starts.iter().cloned().collect::<Vec<_>>() {
-        match all.servers.get(&row.server).cloned() {
+        match all.servers.get(&row.server).map(Owned::for_cloud) {
             Some(server) if !is_over(&row, &server, time) => {
                 hosts.check_at(now + RECHECK);
                 waiting.extend((row.phase == StartPhase::Waiting).then_some((server, time.since(row.since))));

@@ -14,7 +14,7 @@ use crate::other_services;
 use cloud_api::Created;
 use cloud_api::compute::operator::{Agent, AgentResponse, NewAgent};
 use cloud_state::compute::{Host, HostFaultKind, Leftover, Plug, Reserved, Server, Step, VmState};
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Owned, Reply, State, Timestamp};
 use data_encoding::HEXLOWER;
 use host_state::{AgentReport, Guest, ObservedServer, Power};
 use http_core::{Answer, Fault};
@@ -277,7 +277,7 @@ fn handle_leftover_report(state: &mut State, host: &str, observed: &ObservedServ
 
 /// Takes a host's report about one server. This is what makes a new server `ACTIVE`.
 fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &ObservedServer) {
-    let Some(mut server) = state.compute.servers.get(&report.id).cloned() else { return };
+    let Some(mut server) = state.compute.servers.get(&report.id).map(Owned::for_cloud) else { return };
 
     // Only a living server's own host counts, and only for a desired state that we have given out.
     if server.ended.is_some()

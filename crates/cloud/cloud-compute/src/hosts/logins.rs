@@ -4,8 +4,8 @@
 //! loses its login. The next host does not start the guest before the gateways have confirmed that.
 
 use crate::other_services;
-use cloud_state::State;
 use cloud_state::compute::{Server, ServersBy};
+use cloud_state::{Owned, State};
 use std::collections::BTreeSet;
 
 /// Follows the changes of servers and fences. It runs before each commit, so no path of a server misses it.
@@ -18,7 +18,7 @@ pub fn follow(state: &mut State) {
     let of_fences = all.fences.changed_keys().flat_map(|host| all.servers.by(ServersBy::Host(host)));
     let changed = all.servers.changed_keys().filter_map(|id| all.servers.get(id)).chain(of_fences);
     let is_exported = |s: &&Server| s.volumes().any(|volume| state.volume.exports.get(volume).is_some());
-    for s in changed.filter(is_exported).cloned().collect::<Vec<_>>() {
+    for s in changed.filter(is_exported).map(Owned::for_cloud).collect::<Vec<_>>() {
         let hosts: BTreeSet<String> =
             s.hosts().filter(|host| !state.compute.is_fencing(host)).cloned().collect();
         s.disks.iter().for_each(|d| other_services::admit_hosts(state, d, &hosts));

@@ -5,7 +5,7 @@ use super::moves;
 use cloud_state::compute::{
     Host, Leftover, Migration, MigrationStatus, MigrationsBy, Server, ServersBy, VmState,
 };
-use cloud_state::{Ctx, State, Timestamp};
+use cloud_state::{Ctx, Owned, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -126,7 +126,9 @@ pub fn drain(ctx: &Ctx<'_>, state: &mut State, name: &str, since: Option<u32>) -
     }
 
     let is_on_host = |s: &&Server| s.host.as_deref() == Some(name) || s.task.is_some();
-    for s in all.servers.by(ServersBy::Host(name)).filter(is_on_host).cloned().collect::<Vec<_>>() {
+    for s in
+        all.servers.by(ServersBy::Host(name)).filter(is_on_host).map(Owned::for_cloud).collect::<Vec<_>>()
+    {
         if matches!(servers.get(&s.id), None | Some((_, DrainProgress::Moved(_)))) {
             servers.insert(s.id.clone(), (s.name.clone(), begin(ctx, state, &host, s)));
         }

@@ -16,7 +16,7 @@ use cloud_state::compute::{
 };
 use cloud_state::feed::digest;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State, Timestamp, uuid_of};
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp, uuid_of};
 use host_state::Power;
 use host_state::restart::RestartPolicy;
 use http_core::Fault;
@@ -127,7 +127,7 @@ pub fn explain_wait(state: &mut State, source: &str, why: &str, now: Timestamp) 
     let all = &state.compute;
     let held = all.holds.by(HoldsBy::Source(source)).filter_map(|hold| all.servers.get(&hold.server));
     let why = format!("Host {source} cannot be fenced: {why}.");
-    for s in held.cloned().collect::<Vec<_>>() {
+    for s in held.map(Owned::for_cloud).collect::<Vec<_>>() {
         tasks::record_error(state, s, now, Some(&why), 0);
     }
 }
@@ -160,7 +160,7 @@ pub fn restart_all(state: &mut State, now: Timestamp) {
     let mut stranded: Vec<(String, Server)> = Vec::new();
     for source in sources {
         let fenced = all.servers.by(ServersBy::Host(source)).filter(|s| all.is_fenced_for(source, &s.id));
-        stranded.extend(fenced.map(|s| (source.clone(), s.clone())));
+        stranded.extend(fenced.map(|s| (source.clone(), s.for_cloud())));
     }
 
     // A stopped server must not take the room of one that should run.

@@ -12,7 +12,7 @@ use cloud_state::compute::MigrationStatus::{Completed, Failed, Preparing, Queued
 use cloud_state::compute::{
     ConsolesBy, Leftover, LiveMigration, Migration, MigrationStatus, MigrationsBy, Server, Step, TaskState,
 };
-use cloud_state::{State, Timestamp};
+use cloud_state::{Owned, State, Timestamp};
 use host_state::Power;
 use host_state::migration::{self as wire, Phase, Report, Role, Status};
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ enum Outcome {
 }
 
 fn end(state: &mut State, m: Migration, outcome: Outcome, now: Timestamp) {
-    let Some(mut s) = state.compute.servers.get(&m.server).cloned() else { return };
+    let Some(mut s) = state.compute.servers.get(&m.server).map(Owned::for_cloud) else { return };
     let has_run = m.status == Running;
     let goes_on = s.desired.power;
     let (status, fault, steps) = match outcome {

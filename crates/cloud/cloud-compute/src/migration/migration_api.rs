@@ -2,13 +2,15 @@
 
 use super::{live_migration, migrations};
 use crate::common::{self, find};
+use crate::policy as rule;
 use crate::query;
 use crate::servers::history;
 use cloud_api::compute::migrations::{self as api, MigrationAction};
 use cloud_api::{Accepted, Success};
 use cloud_state::compute::{Migration, MigrationKind, MigrationStatus, MigrationsBy, Server};
+use cloud_state::rights::Rule;
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Halt, State, Timestamp, list};
+use cloud_state::{Ctx, Halt, State, Timestamp, ToChange, list};
 use http_core::Fault;
 
 fn summary(state: &State, m: &Migration) -> api::MigrationSummary {
@@ -128,11 +130,12 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ServerMigration
 fn take(
     ctx: &Ctx<'_>,
     state: &mut State,
+    rule: Rule,
     action: &str,
     statuses: &[MigrationStatus],
 ) -> Result<Migration, Fault> {
     let (s, m) = find_both(ctx, state)?;
-    let s = s.clone();
+    let s = s.to_change(ctx, rule)?;
     let m = m.clone();
     if migrations::active(state, &s.id).is_none_or(|m| m.live.is_none()) {
         let task = s.task_state().map_or("None", |task| task.word());
@@ -158,7 +161,13 @@ fn take(
 
 /// `POST /servers/{server_id}/migrations/{migration_id}/action`: the source pauses the guest.
 pub fn force_complete(ctx: &Ctx<'_>, state: &mut State, _: MigrationAction) -> Result<Accepted, Halt> {
-    let mut m = take(ctx, state, "force_complete", &[MigrationStatus::Running])?;
+    let mut m = take(
+        ctx,
+        state,
+        rule::SERVERS_MIGRATIONS_FORCE_COMPLETE,
+        "force_complete",
+        &[MigrationStatus::Running],
+    )?;
     m.live.iter_mut().for_each(|live| live.force_complete = true);
     live_migration::publish(state, m, Timestamp::from(ctx.now));
     Ok(Accepted::EMPTY)
@@ -168,7 +177,7 @@ pub fn force_complete(ctx: &Ctx<'_>, state: &mut State, _: MigrationAction) -> R
 pub fn abort(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     use MigrationStatus::{Cancelled, Preparing, Queued, Running};
     let statuses: &[_] = if ctx.is_from(65) { &[Queued, Preparing, Running] } else { &[Running] };
-    let m = take(ctx, state, "abort", statuses)?;
+    let m = take(ctx, state, rule::SERVERS_MIGRATIONS_DELETE, "abort", statuses)?;
     live_migration::abort(
         state,
         m,

@@ -298,7 +298,7 @@ pub fn backup_rights(ctx: &Ctx<'_>, state: &State) -> Result<Success<BackupRight
         user_id: caller.token.user.clone(),
         user_name: user.map(|user| user.name.clone()).unwrap_or_default(),
         project_id: caller.project().map(str::to_owned),
-        is_admin: caller.has("admin"),
+        is_admin: caller.is_admin(),
         may_restore: !ctx.local.options.roles.bars(caller, true),
     }))
 }

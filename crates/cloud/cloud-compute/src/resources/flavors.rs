@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 fn is_visible(ctx: &Ctx<'_>, flavor: &Flavor) -> bool {
     let caller = ctx.caller();
     flavor.is_public
-        || caller.has("admin")
+        || caller.is_admin()
         || caller.project().is_some_and(|p| flavor.projects.iter().any(|o| o == p))
 }
 

@@ -1,9 +1,9 @@
 //! Server groups: servers that want to be on one host, or on several.
 
 use super::quotas;
-use crate::{input, query};
+use crate::{input, policy as rule, query};
 use cloud_state::compute::{Group, GroupsBy, ServersBy, Tables};
-use cloud_state::{Ctx, Reply, State, Timestamp};
+use cloud_state::{Ctx, Owned, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
@@ -27,16 +27,16 @@ fn json(ctx: &Ctx<'_>, all: &Tables, g: &Group) -> Value {
     one
 }
 
-fn find(ctx: &Ctx<'_>, state: &State) -> Result<Group, Fault> {
+fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Group, Fault> {
     let id = ctx.param("id");
-    let sees = |g: &&Group| ctx.caller().has("admin") || ctx.caller().project() == Some(&g.project);
-    let found = state.compute.groups.get(id).filter(sees).cloned();
+    let sees = |g: &&Group| ctx.caller().sees(&g.project);
+    let found = state.compute.groups.get(id).filter(sees);
     found.ok_or_else(|| Fault::not_found(format!("Instance group {id} could not be found.")))
 }
 
 /// `GET /os-server-groups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let is_all = ctx.caller().has("admin") && ctx.request.query("all_projects").is_some();
+    let is_all = rule::SERVER_GROUPS_ALL_PROJECTS.allows(ctx) && ctx.request.query("all_projects").is_some();
     let own = GroupsBy::Project(ctx.caller().project().unwrap_or_default());
     let groups: Vec<&Group> = match is_all {
         true => state.compute.groups.iter().collect(),
@@ -51,7 +51,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `GET /os-server-groups/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(Answer::json(200, &json!({"server_group": json(ctx, &state.compute, &find(ctx, state)?)})))
+    Ok(Answer::json(200, &json!({"server_group": json(ctx, &state.compute, find(ctx, state)?)})))
 }
 
 /// `POST /os-server-groups`.
@@ -110,10 +110,10 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `DELETE /os-server-groups/{id}`. Its servers stay where they are.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let group = find(ctx, state)?;
-    for s in state.compute.servers.by(ServersBy::Group(&group.id)).cloned().collect::<Vec<_>>() {
+    let group = find(ctx, state)?.to_change(ctx, rule::SERVER_GROUPS_DELETE)?;
+    for s in state.compute.servers.by(ServersBy::Group(&group.id)).map(Owned::for_cloud).collect::<Vec<_>>() {
         state.compute.save(cloud_state::compute::Server { group: None, ..s });
     }
-    state.compute.groups.remove(&group.id);
+    state.compute.groups.delete(group);
     Ok(Answer::empty(204))
 }

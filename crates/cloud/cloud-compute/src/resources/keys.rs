@@ -3,14 +3,15 @@
 
 use super::public_keys::{self, KeyError};
 use super::quotas;
-use crate::{input, query};
+use crate::{input, policy as rule, query};
 use aws_lc_rs::digest;
 use cloud_api::compute::create::InlineKeyPair;
 use cloud_api::compute::keypairs::{self as api, CreateKeyPair, CreateKeyPairResponse, KeyType};
 use cloud_api::{Accepted, Created, NoContent, Response, Success};
 use cloud_route::Either;
 use cloud_state::compute::KeyPair;
-use cloud_state::{Ctx, Halt, State, Timestamp, Work, WorkResult};
+use cloud_state::rights::Target;
+use cloud_state::{Ctx, Halt, State, Timestamp, ToChange, Work, WorkResult};
 use host_state::Key;
 use http_core::Fault;
 use md5::{Digest, Md5};
@@ -56,10 +57,7 @@ fn generate(ctx: &Ctx<'_>, user: &str, key_type: KeyType) -> Result<(String, Opt
 fn owner(ctx: &Ctx<'_>, named: Option<String>) -> Result<String, Fault> {
     let own = &ctx.caller().token.user;
     match named.filter(|_| ctx.is_from(10)) {
-        Some(user) if user != *own && !ctx.caller().has("admin") => {
-            Err(Fault::forbidden("Policy doesn't allow os_compute_api:os-keypairs to be performed."))
-        }
-        Some(user) => Ok(user),
+        Some(user) => rule::KEYPAIRS_OF_USER.check_on(ctx, &Target::user(&user)).map(|()| user),
         None => Ok(own.clone()),
     }
 }
@@ -160,8 +158,8 @@ pub fn create(
 
 /// `DELETE /os-keypairs/{name}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Either<NoContent, Accepted>, Halt> {
-    let key = find(ctx, state).map(|k| KeyPair::key_of(&k.user, &k.name))?;
-    state.compute.keys.remove(&key);
+    let key = find(ctx, state)?.to_change(ctx, rule::KEYPAIRS_OF_USER)?;
+    state.compute.keys.delete(key);
     Ok(if ctx.is_from(2) { Either::Left(NoContent::EMPTY) } else { Either::Right(Accepted::EMPTY) })
 }
 

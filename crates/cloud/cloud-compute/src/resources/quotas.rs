@@ -2,6 +2,7 @@
 //! it is never wrong.
 
 use crate::input::{self, Body};
+use crate::policy as rule;
 use crate::query::only_keys;
 use cloud_api::compute::quotas::{self as api, LimitsResponse, QuotaClassSettings, QuotaSettings};
 use cloud_api::quota_sets::{
@@ -131,19 +132,10 @@ fn set(ctx: &Ctx<'_>, id: Option<&str>, of: impl Fn(&str) -> i64) -> QuotaSet {
     QuotaSet { id: id.map(str::to_owned), limits: names(ctx).map(|n| (n.to_owned(), of(n))).collect() }
 }
 
-/// The project in the path. Others than administrators see their own.
-fn project<'a>(ctx: &'a Ctx<'_>) -> Result<&'a str, Fault> {
-    let project = ctx.param("project_id");
-    if ctx.caller().has("admin") || ctx.caller().project() == Some(project) {
-        return Ok(project);
-    }
-    Err(Fault::forbidden("Policy doesn't allow os_compute_api:os-quota-sets:show to be performed."))
-}
-
 /// `GET /os-quota-sets/{project_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<QuotaSetResponse>, Halt> {
     only_keys(ctx, 75, &["user_id"])?;
-    let project = project(ctx)?;
+    let project = ctx.param("project_id");
     let user = ctx.request.query("user_id");
     let of = |n: &str| value(&state.compute, project, user.as_deref(), n);
     Ok(Success::new(QuotaSetResponse { quota_set: set(ctx, Some(project), of) }))
@@ -152,7 +144,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<QuotaSetResponse>, H
 /// `GET /os-quota-sets/{project_id}/detail`.
 pub fn detail(ctx: &Ctx<'_>, state: &State) -> Result<Success<QuotaUsageResponse>, Halt> {
     only_keys(ctx, 75, &["user_id"])?;
-    let project = project(ctx)?;
+    let project = ctx.param("project_id");
     let user = ctx.request.query("user_id");
 
     let with_use = |name: &str| {
@@ -268,8 +260,8 @@ pub fn limits(ctx: &Ctx<'_>, state: &State) -> Result<Success<LimitsResponse>, H
     // Clients send `reserved`, which means nothing since Nova counts its usage.
     only_keys(ctx, 75, &["tenant_id", "reserved"])?;
     let own = ctx.caller().project().unwrap_or_default();
-    let is_admin = ctx.caller().has("admin");
-    let project = ctx.request.query("tenant_id").filter(|_| is_admin).unwrap_or_else(|| own.to_owned());
+    let named = ctx.request.query("tenant_id").filter(|_| rule::LIMITS_OTHER_PROJECT.allows(ctx));
+    let project = named.unwrap_or_else(|| own.to_owned());
 
     let all = &state.compute;
     let most = |name: &str| value(all, &project, None, name);

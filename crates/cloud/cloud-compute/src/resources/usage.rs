@@ -98,10 +98,6 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `GET /os-simple-tenant-usage/{project_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let project = ctx.param("project_id");
-    if !ctx.caller().has("admin") && ctx.caller().project() != Some(project) {
-        let message = "Policy doesn't allow os_compute_api:os-simple-tenant-usage:show to be performed.";
-        return Err(Fault::forbidden(message).into());
-    }
 
     query::only_keys(ctx, 75, &["start", "end", "limit", "marker"])?;
     let period = Period::of(ctx)?;

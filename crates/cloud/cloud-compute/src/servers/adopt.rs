@@ -7,7 +7,7 @@ use crate::hosts::scheduler::{RequestSpec, select_host};
 use crate::{hardware, other_services};
 use cloud_state::compute::hardware::Properties;
 use cloud_state::compute::{DiskJob, Server, Step, TaskState, VmState};
-use cloud_state::{Ctx, State, Timestamp};
+use cloud_state::{Ctx, Owned, State, Timestamp};
 use host_state::Power;
 use http_core::Fault;
 
@@ -21,7 +21,7 @@ pub fn insert(state: &mut State, mut s: Server, image: &Properties) -> Result<bo
 }
 
 fn find(state: &State, id: &str) -> Result<Server, Fault> {
-    state.compute.servers.get(id).cloned().ok_or_else(|| Fault::not_found("It is gone."))
+    state.compute.servers.get(id).map(Owned::for_cloud).ok_or_else(|| Fault::not_found("It is gone."))
 }
 
 /// Gives an imported server a host, where it runs or stands as soon as its disks are closed.

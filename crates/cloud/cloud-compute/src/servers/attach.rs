@@ -5,7 +5,7 @@ use crate::actions::action_steps::check;
 use crate::common::{check_lock, find};
 use crate::input::{self, Body};
 use crate::other_services::{self, VolumeRequest, VolumeSource};
-use crate::{hardware, policy};
+use crate::{hardware, policy as rule};
 use cloud_api::compute::attachments::{
     NewVolumeAttachment, VolumeAttachment, VolumeAttachmentResponse, VolumeAttachments,
 };
@@ -13,8 +13,7 @@ use cloud_api::compute::create::{NetworkRequest, Networks};
 use cloud_api::{Accepted, Success};
 use cloud_route::Deferred;
 use cloud_state::compute::{Disk, Nic, Plug, Server, Source, VmState};
-use cloud_state::rights::Target;
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Owned, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
@@ -77,7 +76,7 @@ pub fn attach(
     state: &mut State,
     Deferred(body): Deferred<Body<NewVolumeAttachment>>,
 ) -> Result<Success<VolumeAttachmentResponse>, Halt> {
-    let mut s = find(ctx, state)?.clone();
+    let mut s = find(ctx, state)?.to_change(ctx, rule::VOLUMES_ATTACHMENTS_CREATE)?;
     check_lock(ctx, &s)?;
 
     let Body(new) = body?;
@@ -137,7 +136,7 @@ pub fn attach(
 /// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: a swap for another volume; from 2.85 also
 /// whether it goes with the server.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut s = find(ctx, state)?.clone();
+    let mut s = find(ctx, state)?.to_change(ctx, rule::VOLUMES_ATTACHMENTS_UPDATE)?;
     let id = ctx.param("volume_id");
     check_lock(ctx, &s)?;
 
@@ -146,12 +145,12 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let new = f.need_text("volumeId", 1..=255)?;
     let is_swap = new != id || !ctx.is_from(85);
     if is_swap {
-        policy::enforce(ctx, policy::VOLUMES_ATTACHMENTS_SWAP, &Target::default())?;
+        rule::VOLUMES_ATTACHMENTS_SWAP.check(ctx)?;
     }
 
     if ctx.is_from(85) {
         set_fields(&mut s, id, f)?;
-        state.compute.save(s.clone());
+        state.compute.save(s.duplicate());
     } else {
         input::only(f, &["volumeId"])?;
     }
@@ -199,7 +198,7 @@ fn swap(ctx: &Ctx<'_>, state: &mut State, s: &Server, old: &str, new: &str) -> R
 /// `DELETE /servers/{server_id}/os-volume_attachments/{volume_id}`. May be asked again while the guest keeps
 /// it.
 pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
-    let mut s = find(ctx, state)?.clone();
+    let mut s = find(ctx, state)?.to_change(ctx, rule::VOLUMES_ATTACHMENTS_DELETE)?;
     let id = ctx.param("volume_id");
     check_lock(ctx, &s)?;
 
@@ -282,7 +281,7 @@ fn check_wires(state: &State, s: &Server, nic: &Nic) -> Result<(), Fault> {
 
 /// `POST /servers/{server_id}/os-interface`.
 pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut s = find(ctx, state)?.clone();
+    let mut s = find(ctx, state)?.to_change(ctx, rule::ATTACH_INTERFACES_CREATE)?;
     check_lock(ctx, &s)?;
 
     let body = match Fields::whole(ctx.request)?.contains_key("interfaceAttachment") {
@@ -329,7 +328,7 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `DELETE /servers/{server_id}/os-interface/{port_id}`.
 pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut s = find(ctx, state)?.clone();
+    let mut s = find(ctx, state)?.to_change(ctx, rule::ATTACH_INTERFACES_DELETE)?;
     let id = ctx.param("port_id");
     check_lock(ctx, &s)?;
     check(&s, "detach_interface", PORT_LIVES)?;

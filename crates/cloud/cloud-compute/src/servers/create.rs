@@ -12,6 +12,7 @@ use crate::guests::guest;
 use crate::hosts::hypervisors;
 use crate::hosts::scheduler::{RequestSpec, select_host};
 use crate::other_services::{self, ImageInfo, VolumeRequest, VolumeSource};
+use crate::policy as rule;
 use crate::resources::{flavors, quotas};
 use cloud_api::Accepted;
 use cloud_api::compute::create::{
@@ -23,7 +24,8 @@ use cloud_state::compute::{
     DesiredState, Disk, DiskJob, KeyPair, NewDisk, Plug, Server, ServerFault, ServersBy, Size, Source, Step,
     TaskState, VmState,
 };
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::rights::Rule;
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp};
 use host_state::restart::RestartPolicy;
 use host_state::{Key, Power};
 use http_core::Fault;
@@ -60,11 +62,9 @@ pub fn key(ctx: &Ctx<'_>, state: &State, name: &str) -> Result<Key, Fault> {
     found.map(key).ok_or_else(|| Fault::bad_request("Invalid key_name provided."))
 }
 
-/// Only administrators choose a host. `rule` is stock's name for that right.
-pub fn check_destination(ctx: &Ctx<'_>, state: &State, host: &str, rule: &str) -> Result<(), Fault> {
-    if !ctx.caller().has("admin") {
-        return Err(Fault::forbidden(format!("Policy doesn't allow {rule} to be performed.")));
-    }
+/// Only administrators choose a host.
+pub fn check_destination(ctx: &Ctx<'_>, state: &State, host: &str, rule: Rule) -> Result<(), Fault> {
+    rule.check(ctx)?;
     if state.compute.hosts.get(host).is_none() {
         return Err(Fault::bad_request(format!("Compute host {host} could not be found.")));
     }
@@ -105,9 +105,8 @@ fn need(
         let host = parts.next();
         let node = parts.next().filter(|node| !node.is_empty());
 
-        if host.is_some() && !ctx.caller().has("admin") {
-            let message = "Policy doesn't allow os_compute_api:servers:create:forced_host to be performed.";
-            return Err(Fault::forbidden(message));
+        if host.is_some() {
+            rule::FORCED_HOST.check(ctx)?;
         }
         if !zone.is_empty() {
             if !hypervisors::has_zone(&state.compute, zone) {
@@ -127,7 +126,7 @@ fn need(
     }
 
     for host in request.host.iter().chain(&request.hypervisor_hostname) {
-        check_destination(ctx, state, host, "compute:servers:create:requested_destination")?;
+        check_destination(ctx, state, host, rule::REQUESTED_DESTINATION)?;
         need.host = Some(host.clone());
     }
 
@@ -214,7 +213,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     };
 
     // Such a disk would be as large as the image, which no flavor bounds.
-    if has_local_root && size.disk_gib == 0 && !ctx.caller().has("admin") {
+    if has_local_root && size.disk_gib == 0 && !rule::ZERO_DISK_FLAVOR.allows(ctx) {
         let message = "Only volume-backed servers are allowed for flavors with zero disk.";
         return Err(Fault::forbidden(message).into());
     }
@@ -450,7 +449,7 @@ fn named(halt: Halt) -> Halt {
 fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u64) -> Result<Server, Halt> {
     let now = Timestamp::from(ctx.now);
 
-    let mut server = plan.template.clone();
+    let mut server = plan.template.for_cloud();
     server.id = ctx.new_uuid();
     server.number = state.compute.number("server");
     server.launch_index = u32::try_from(index).unwrap_or(0);
@@ -475,7 +474,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
             history::end(state, &action, now, Some(reason.clone()));
             server.vm_state = VmState::Error;
             server.fault = Some(ServerFault { code: 500, message: reason, at: now });
-            state.compute.save(server.clone());
+            state.compute.save(server.duplicate());
             return Ok(server);
         }
     };
@@ -492,7 +491,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     // The host learns of the server only with this last step, when all its disks exist.
     let power = if plan.is_stopped { Power::Off } else { Power::Running };
     steps.push((TaskState::Spawning, Step::Host(power)));
-    tasks::begin(state, server.clone(), now, steps, plan.is_stopped.then_some(VmState::Stopped), action);
+    tasks::begin(state, server.duplicate(), now, steps, plan.is_stopped.then_some(VmState::Stopped), action);
     Ok(server)
 }
 

@@ -6,7 +6,7 @@
 
 use super::view;
 use crate::hosts::scheduler;
-use crate::{other_services, query};
+use crate::{other_services, policy as rule, query};
 use cloud_state::compute::{Server, ServersBy};
 use cloud_state::list::Candidates;
 use cloud_state::{Ctx, State, Timestamp};
@@ -94,7 +94,7 @@ fn number(key: &str, text: &str, field: fn(&Server) -> u64) -> Result<Filter, Fa
 
 /// The filter that one pair of the query stands for, if any.
 fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option<Filter>, Fault> {
-    let is_admin = ctx.caller().has("admin");
+    let has_all_filters = rule::ALLOW_ALL_FILTERS.allows(ctx);
     let filter: Filter = match key {
         "name" | "display_name" => pattern(key, &text, |_, s| Some(s.name.clone()))?,
         "description" | "display_description" => pattern(key, &text, |_, s| s.description.clone())?,
@@ -108,7 +108,7 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         "root_device_name" => {
             pattern(key, &text, |_, s| s.disks.first().map(|d| format!("/dev/{}", d.target)))?
         }
-        "node" | "hypervisor_hostname" if is_admin => pattern(key, &text, |_, s| s.host.clone())?,
+        "node" | "hypervisor_hostname" if has_all_filters => pattern(key, &text, |_, s| s.host.clone())?,
         "availability_zone" => pattern(key, &text, |state, s| {
             s.host.as_ref().map(|h| scheduler::zone(&state.compute, h)).or_else(|| s.zone.clone())
         })?,
@@ -132,7 +132,7 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         "uuid" => Box::new(move |_, s| s.id == text),
         "user_id" => Box::new(move |_, s| s.user == text),
         "project_id" | "tenant_id" if is_all => Box::new(move |_, s| s.project == text),
-        "host" if is_admin => Box::new(move |_, s| s.host.as_ref() == Some(&text)),
+        "host" if has_all_filters => Box::new(move |_, s| s.host.as_ref() == Some(&text)),
         "vm_state" => Box::new(move |_, s| s.vm_state.word() == text),
         "task_state" if text == ANY_TASK => Box::new(|_, s| s.task_state().is_some()),
         "task_state" => Box::new(move |_, s| s.task_state().map_or("", |t| t.word()) == text),
@@ -147,7 +147,7 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
             Box::new(move |_, s| wanted == if is_drive { s.config_drive } else { s.auto_disk })
         }
         _ if is_among(JOINED, key) || key.starts_with('_') => {
-            return if is_admin {
+            return if has_all_filters {
                 Err(Fault::bad_request(format!("Invalid filter field: {key}.")))
             } else {
                 Ok(None)
@@ -177,11 +177,10 @@ pub fn select<'s>(
     state: &'s State,
 ) -> Result<(Candidates<'s, Server>, impl Fn(&Server) -> bool + use<'s>), Fault> {
     let request = ctx.request;
-    let is_admin = ctx.caller().has("admin");
+    let has_all_filters = rule::ALLOW_ALL_FILTERS.allows(ctx);
     let is_all = request.switch("all_tenants")?;
-    if is_all && !is_admin {
-        let message = "Policy doesn't allow os_compute_api:servers:detail:get_all_tenants to be performed.";
-        return Err(Fault::forbidden(message));
+    if is_all {
+        rule::ALL_TENANTS.check(ctx)?;
     }
 
     let mut filters = Vec::new();
@@ -193,17 +192,18 @@ pub fn select<'s>(
     let changes = query::changes(ctx)?;
     let tags = if ctx.is_from(26) { TagFilter::of(request) } else { TagFilter::default() };
     let includes_deleted = statuses.iter().flatten().any(|s| s == "DELETED");
-    if includes_deleted && !is_admin {
+    if includes_deleted && !has_all_filters {
         return Err(Fault::forbidden("Only administrators may list deleted instances"));
     }
 
     // Whether deleted servers are listed, or the others; `None` for both.
-    let deleted = match request.query("deleted").filter(|_| is_admin).map(|t| parse_bool(&t) == Some(true)) {
-        Some(true) => Some(true),
-        _ if includes_deleted => None,
-        None if changes.is_some() => None,
-        _ => Some(false),
-    };
+    let deleted =
+        match request.query("deleted").filter(|_| has_all_filters).map(|t| parse_bool(&t) == Some(true)) {
+            Some(true) => Some(true),
+            _ if includes_deleted => None,
+            None if changes.is_some() => None,
+            _ => Some(false),
+        };
 
     let project = match is_all {
         true => request.query_all("project_id").pop().or_else(|| request.query_all("tenant_id").pop()),

@@ -1,7 +1,7 @@
 //! The history of servers: `os-instance-actions`.
 
 use crate::migration::migrations;
-use crate::{common, query};
+use crate::{common, policy as rule, query};
 use cloud_api::Success;
 use cloud_api::compute::history as api;
 use cloud_state::compute::{Action, Server};
@@ -141,19 +141,19 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ActionResponse>
         .into());
     };
 
-    let is_admin = ctx.caller().has("admin");
+    let sees_details = rule::INSTANCE_ACTIONS_EVENTS.allows(ctx);
     let event = api::ActionEvent {
         event: format!("compute_{}", a.action),
         start_time: a.begun.micros(),
         finish_time: a.ended.map(Timestamp::micros),
         result: a.ended.map(|_| if a.failed.is_some() { "Error" } else { "Success" }.to_owned()),
-        traceback: is_admin.then(|| a.failed.clone()),
+        traceback: sees_details.then(|| a.failed.clone()),
         host_id: common::host_id(&a.project, a.host.as_deref()),
-        host: is_admin.then(|| a.host.clone()),
+        host: sees_details.then(|| a.host.clone()),
         details: a.failed.clone(),
     };
 
     let action =
-        api::Action { summary: summary(a), events: (is_admin || ctx.is_from(51)).then(|| vec![event]) };
+        api::Action { summary: summary(a), events: (sees_details || ctx.is_from(51)).then(|| vec![event]) };
     Ok(Success::new(api::ActionResponse { action }))
 }

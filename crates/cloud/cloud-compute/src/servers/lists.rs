@@ -18,8 +18,7 @@ const IGNORED_SORT_KEYS: &str = "architecture cell_name cleaned default_ephemera
 /// The request with the sort keys that count. An ignored one becomes `progress`, which all servers share.
 fn with_valid_order(ctx: &Ctx<'_>) -> Result<Request, Fault> {
     let keys = ctx.request.query_all("sort_key");
-    if let Some(key) = keys.iter().find(|k| matches!(k.trim(), "host" | "node") && !ctx.caller().has("admin"))
-    {
+    if let Some(key) = keys.iter().find(|k| matches!(k.trim(), "host" | "node") && !ctx.caller().is_admin()) {
         return Err(Fault::forbidden(format!("Only administrators can sort servers by {key}")));
     }
 
@@ -33,7 +32,7 @@ fn with_valid_order(ctx: &Ctx<'_>) -> Result<Request, Fault> {
 
 fn select_page<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Cut<&'s Server>, Fault> {
     // The marker may be a server that was deleted since the last page.
-    let sees = |s: &&Server| ctx.caller().has("admin") || ctx.caller().project() == Some(&s.project);
+    let sees = |s: &&Server| ctx.caller().sees(&s.project);
     let marker = ctx.request.query("marker").and_then(|id| state.compute.servers.get(&id)).filter(sees);
     let request = with_valid_order(ctx)?;
     let (all, matches) = filters::select(ctx, state)?;

@@ -22,7 +22,7 @@ use crate::actions::tasks::{self, Steps, own_disks};
 use crate::common::{self, find};
 use crate::migration::{live_migration, migrations};
 use crate::snapshots::snapshot_steps::{self, Interruption};
-use crate::{input, other_services};
+use crate::{input, other_services, policy as rule};
 use cloud_api::compute::actions::NoArguments;
 use cloud_api::compute::fields::{DiskConfig, TAGS_MAX, Tag};
 use cloud_api::compute::proxies::SecurityGroups;
@@ -33,7 +33,7 @@ use cloud_api::compute::servers::{
 use cloud_api::compute::service::Topology;
 use cloud_api::{Accepted, NoContent, Parse, Success};
 use cloud_state::compute::{DiskJob, MigrationStatus, Server, Step, TaskState, VmState};
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use host_state::Power;
 use http_core::{Answer, Fault};
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<ServerResponse>, Hal
 
 /// `PUT /servers/{server_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateServer) -> Result<Success<ServerResponse>, Halt> {
-    let mut s = find(ctx, state)?.clone();
+    let mut s = find(ctx, state)?.to_change(ctx, rule::SERVERS_UPDATE)?;
     let new = body.server;
     s.name = new.name.unwrap_or(s.name);
     s.access_v4 = new.access_v4.unwrap_or(s.access_v4);
@@ -66,7 +66,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateServer) -> Result<Su
 
 /// `DELETE /servers/{server_id}`. Everything else that is going on ends, and asking again is no error.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let s = find(ctx, state)?.clone();
+    let s = find(ctx, state)?.to_change(ctx, rule::SERVERS_DELETE)?;
     common::check_lock(ctx, &s)?;
     crate::snapshots::restores::check_not_restoring(&s)?;
     snapshot_steps::interrupt(state, ctx.now.into(), &s, Interruption::Deletion)?;
@@ -144,7 +144,7 @@ fn change_metadata(
     state: &mut State,
     change: impl FnOnce(&mut BTreeMap<String, String>),
 ) -> Result<BTreeMap<String, String>, Fault> {
-    let mut s = find(ctx, state)?.clone();
+    let mut s = find(ctx, state)?.to_change(ctx, rule::SERVER_METADATA_UPDATE)?;
     if s.is_going() {
         return Err(Fault::conflict(format!("Instance {} is being deleted.", s.id)));
     }
@@ -214,7 +214,7 @@ pub fn drop_metadata_item(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent,
 
 /// Replaces the tags of the server that the path names.
 fn save_tags(ctx: &Ctx<'_>, state: &mut State, tags: Vec<String>) -> Result<(), Fault> {
-    let s = find(ctx, state)?.clone();
+    let s = find(ctx, state)?.to_change(ctx, rule::SERVER_TAGS_UPDATE)?;
     state.compute.save(Server { tags, updated: Timestamp::from(ctx.now), ..s });
     Ok(())
 }

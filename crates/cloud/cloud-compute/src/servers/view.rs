@@ -3,6 +3,7 @@
 use crate::common::{bookmark, host_id, links};
 use crate::hosts::scheduler;
 use crate::other_services;
+use crate::policy as rule;
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::servers::{self as api, HostStatus, ServerStatus};
 use cloud_state::compute::{Disk, Server, Source, TaskState, VmState};
@@ -96,7 +97,7 @@ fn details(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::ServerD
         power_state: s.power_state().into(),
         volumes: s.disks.iter().filter_map(attached_volume).collect(),
         security_groups: (!groups.is_empty()).then_some(groups),
-        admin: ctx.caller().has("admin").then(|| admin_details(ctx, state, s, view)),
+        admin: rule::EXTENDED_SERVER_ATTRIBUTES.allows(ctx).then(|| admin_details(ctx, state, s, view)),
         hostname: s.hostname.clone(),
         server_groups: (view != View::List).then(|| s.group.iter().cloned().collect()),
         pinned_availability_zone: s.zone.clone(),
@@ -144,7 +145,7 @@ pub fn server(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::Serv
             code: fault.code.into(),
             created: fault.at.seconds(),
             message: fault.message.clone(),
-            details: (fault.code != 500 || ctx.caller().has("admin")).then(String::new),
+            details: (fault.code != 500 || ctx.caller().is_admin()).then(String::new),
         }),
         details: is_long.then(|| details(ctx, state, s, view)),
         locked: s.locked,

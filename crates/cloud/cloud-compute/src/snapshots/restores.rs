@@ -4,6 +4,7 @@
 //! each volume the status `restoring-backup`. Both refuse all other actions.
 
 use crate::actions::tasks;
+use crate::policy as rule;
 use crate::servers::history;
 use cloud_api::Success;
 use cloud_api::compute::operator as api;
@@ -11,7 +12,7 @@ use cloud_state::compute::{Imported, Server, Source, Step, TaskState, VmState};
 use cloud_state::holders::{self, Action};
 use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use cloud_state::volume::{DiskRestore, RestorePhase, RestoredDisk, Status};
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp, ToChange};
 use host_state::Power;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -93,9 +94,10 @@ fn hold_server(
     id: &str,
     requester: Option<&api::Requester>,
 ) -> Result<(), Fault> {
-    let server = state.compute.servers.get(id).filter(|server| server.ended.is_none()).cloned();
+    let server = state.compute.servers.get(id).filter(|server| server.ended.is_none());
     let server = server.ok_or_else(|| Fault::not_found(format!("Instance {id} could not be found.")))?;
 
+    let server = server.to_change(ctx, rule::OPERATOR_RESTORE)?;
     check_not_imported(state, "server", id)?;
     if let Some(why) = obstacle(&server) {
         return Err(Fault::conflict(format!("Cannot restore instance {id} while it {why}.")));
@@ -270,7 +272,7 @@ fn end(state: &mut State, now: Timestamp, mut restore: DiskRestore, failure: Opt
 
     for id in &restore.servers {
         let held = state.compute.servers.get(id).filter(|server| server.step() == Some(&Step::AwaitRestore));
-        let Some(mut server) = held.cloned() else { continue };
+        let Some(mut server) = held.map(Owned::for_cloud) else { continue };
         match failure.clone() {
             None => tasks::advance(state, server, now),
             Some(why) if is_mixed => tasks::give_up(state, server, now, why),

@@ -9,14 +9,14 @@ use crate::actions::tasks::Steps;
 use crate::common::{check_lock, find};
 use crate::input::Body;
 use crate::operator::steward;
-use crate::{hardware, other_services};
+use crate::{hardware, other_services, policy as rule};
 use cloud_api::compute::snapshots as api;
 use cloud_api::{Accepted, Success};
 use cloud_state::compute::{Disk, Server, Step, TaskState, VmState};
 use cloud_state::holders::{self, Action};
 use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Freeze, Prepare, Remove, Take, Thaw};
 use cloud_state::volume::{HeldDisk, ServerSnapshot, ServerSnapshotStatus, SnapshotDisk};
-use cloud_state::{Ctx, Halt, State, Timestamp};
+use cloud_state::{Ctx, Halt, State, Timestamp, ToChange};
 use host_state::Power;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -142,7 +142,7 @@ fn add_disks(
 
 /// `POST /servers/{server_id}/snapshots`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, Body(new): Body<api::NewServerSnapshot>) -> Begun {
-    let server = find(ctx, state)?.clone();
+    let server = find(ctx, state)?.to_change(ctx, rule::SNAPSHOTS_CREATE)?;
     state.check_level(CloudLevel::V4, "a snapshot of a server")?;
     check_server(ctx, state, &server, "create_snapshot")?;
 
@@ -186,7 +186,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, Body(new): Body<api::NewServerSn
 
 /// `DELETE /servers/{server_id}/snapshots/{snapshot_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
-    let server = find(ctx, state)?.clone();
+    let server = find(ctx, state)?.to_change(ctx, rule::SNAPSHOTS_DELETE)?;
     let snapshot = find_snapshot(ctx, state, &server)?.clone();
     check_server(ctx, state, &server, "delete_snapshot")?;
     snapshot_disks::delete_volume_snapshots(state, ctx.now.into(), &server, &snapshot);
@@ -258,7 +258,7 @@ fn hold_disks(
 
 /// `POST /servers/{server_id}/snapshots/{snapshot_id}/rollback`.
 pub fn roll_back(ctx: &Ctx<'_>, state: &mut State, request: api::Rollback) -> Begun {
-    let server = find(ctx, state)?.clone();
+    let server = find(ctx, state)?.to_change(ctx, rule::SNAPSHOTS_ROLLBACK)?;
     let mut snapshot = find_snapshot(ctx, state, &server)?.clone();
     check_server(ctx, state, &server, "rollback")?;
     if snapshot.status != ServerSnapshotStatus::Available {

@@ -13,7 +13,7 @@ use cloud_state::feed::digest;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Freeze, Prepare, Remove, Take, Thaw, Undo};
 use cloud_state::volume::{ServerSnapshot, ServerSnapshotStatus, Status};
-use cloud_state::{State, Timestamp};
+use cloud_state::{Owned, State, Timestamp};
 use host_state::QuestionKind;
 use http_core::Fault;
 use std::time::Duration;
@@ -97,7 +97,7 @@ pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutco
         return;
     }
     let Some((mut snapshot, stage)) = present(state, server) else { return };
-    let mut server = server.clone();
+    let mut server = server.for_cloud();
 
     if let JobOutcome::Failed { why, again } = outcome {
         let tried_for = server.task.as_ref().map_or(Duration::ZERO, |task| now.since(task.since));
@@ -131,7 +131,7 @@ pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutco
 ///
 /// A guest cannot fail its snapshot by not answering: the disks are then as after a power cut.
 pub fn follow_guests(state: &mut State, hosts: &Hosts, now: Utime) {
-    for server in state.compute.servers.by(ServersBy::GuestAgent).cloned().collect::<Vec<_>>() {
+    for server in state.compute.servers.by(ServersBy::GuestAgent).map(Owned::for_cloud).collect::<Vec<_>>() {
         let Some((mut snapshot, stage)) = present(state, &server) else { continue };
         let question = if stage == Freeze { QuestionKind::Freeze } else { QuestionKind::Thaw };
         let number = digest(&(&snapshot.id, stage));

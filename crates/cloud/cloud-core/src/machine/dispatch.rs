@@ -11,10 +11,9 @@ use cloud_identity as identity;
 use cloud_route::openapi;
 use cloud_state::feed::TopicId;
 use cloud_state::identity::Caller;
-use cloud_state::rights::{Grant, Target};
 use cloud_state::service::{May, Run};
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, Service, State, Work, rights};
+use cloud_state::{Ctx, Halt, Service, State, Work};
 use cloud_volume as volume;
 use http_core::{Answer, Fault, Form, Found, Method, Params, Request, find};
 use messages::Payload;
@@ -65,7 +64,7 @@ fn admit(
     }
 
     // A stock service asks on behalf of all its users.
-    let is_exempt = [Grant::Admin, Grant::Service].iter().any(|g| g.allows(&caller, &Target::default()));
+    let is_exempt = caller.is_admin() || caller.is_service();
     if !is_exempt && !in_flight.is_admitted.replace(true) {
         rates.admit(ctx.now, &caller.token.user, ctx.local.options.rate_limit_per_user)?;
     }
@@ -209,10 +208,10 @@ impl Cloud {
             // (At identity a reader changes resources of his own: password, tokens, credentials.)
             let is_barred = service.kind != identity::SERVICE.kind
                 && ctx.local.options.roles.bars(ctx.caller(), is_change);
-            if is_barred || !rights::allows(service.rules, rule, ctx.caller(), &target) {
+            if is_barred || !rule.admits(ctx.caller(), &target) {
                 let message = format!(
-                    "You are not authorized to perform the requested action: {}:{rule}.",
-                    service.kind
+                    "You are not authorized to perform the requested action: {}:{}.",
+                    service.kind, rule.name
                 );
                 return Err(Fault::forbidden(message).into());
             }

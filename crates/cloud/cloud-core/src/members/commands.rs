@@ -31,7 +31,7 @@ pub(crate) const SERVICE: Service = Service {
     microversions: None,
     routes: &[change(Method::Post, "/", May::Everybody, run)],
     absent: &[],
-    rules: &[],
+
     jobs: no_jobs,
     finished: none_finished,
 };

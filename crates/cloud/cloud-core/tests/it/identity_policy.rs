@@ -1,11 +1,11 @@
 //! The rules of the identity service, and whom they allow.
 
-use cloud_identity::policy::RULES;
+use cloud_identity::policy::EC2TOKENS_VALIDATE;
 use cloud_identity::routes::ROUTES;
 use cloud_state::identity::{Caller, Scope, Token};
-use cloud_state::rights::{Target, allows};
+use cloud_state::rights::Target;
 use cloud_state::service::May;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 fn caller(user: &str, scope: Scope, role: &str) -> Caller {
     let scope_domain = match &scope {
@@ -55,16 +55,21 @@ fn callers() -> Vec<(&'static str, Caller)> {
 
 #[test]
 fn each_rule_allows_those_that_the_table_says() {
-    let target = Target { user: Some("u".into()), project: Some("p".into()), domains: vec!["d".into()] };
+    let target = Target { user: Some("u".into()), domains: vec!["d".into()], ..Target::project("p") };
     let mut table = String::from(
         "# The callers that each rule allows something (src/policy.rs). LOLIGO_RECORD=1 writes it anew.\n",
     );
 
-    for (rule, _) in RULES {
+    let of_routes = ROUTES.iter().filter_map(|route| match route.entry.may {
+        May::Rule(rule, _) => Some(rule),
+        May::Everybody => None,
+    });
+    let rules: BTreeMap<_, _> = of_routes.chain([EC2TOKENS_VALIDATE]).map(|rule| (rule.name, rule)).collect();
+    for (name, rule) in rules {
         let callers = callers();
-        let who = callers.iter().filter(|(_, c)| allows(RULES, rule, c, &target));
+        let who = callers.iter().filter(|(_, c)| rule.admits(c, &target));
         let who: Vec<&str> = who.map(|(name, _)| *name).collect();
-        table.push_str(&format!("{rule}: {}\n", who.join(" ")));
+        table.push_str(&format!("{name}: {}\n", who.join(" ")));
     }
 
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../cloud-identity/tests/golden/policy.txt");
@@ -75,18 +80,7 @@ fn each_rule_allows_those_that_the_table_says() {
 }
 
 #[test]
-fn each_route_has_its_rule_and_each_rule_a_route() {
-    let named: BTreeSet<&str> = ROUTES
-        .iter()
-        .filter_map(|r| match r.entry.may {
-            May::Rule(name, _) => Some(name),
-            May::Everybody => (r.path == "/v3/ec2tokens").then_some("ec2tokens_validate"),
-        })
-        .collect();
-
-    let rules: BTreeSet<&str> = RULES.iter().map(|(name, _)| *name).collect();
-    assert_eq!(rules, named);
-
+fn only_versions_and_logins_need_no_token() {
     let open: Vec<&str> =
         ROUTES.iter().filter(|r| matches!(r.entry.may, May::Everybody)).map(|r| r.path).collect();
     let (sign_on, open): (Vec<_>, Vec<_>) = open.into_iter().partition(|path| path.contains("FEDERATION"));

@@ -2,7 +2,7 @@
 
 use cloud_api::import::Kind;
 use cloud_core::fuzz::Scene;
-use cloud_state::State;
+use cloud_state::{Owned, State};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -301,11 +301,11 @@ fn a_second_run_names_the_guarded_port_of_an_enabled_balancer() {
 fn a_second_run_names_a_balancer_of_ovn_that_has_come_as_an_amphora() {
     // Release 0.4 stored each provider as amphora, and left the members enabled.
     let as_release_0_4 = |state: &mut State| {
-        let mut balancer = state.balancer.balancers.get(&id(19)).unwrap().clone();
+        let mut balancer = state.balancer.balancers.get(&id(19)).unwrap().for_cloud();
         balancer.settings.provider = "amphora".to_owned();
         state.balancer.balancers.put(balancer);
 
-        let mut member = state.balancer.members.get(&id(22)).unwrap().clone();
+        let mut member = state.balancer.members.get(&id(22)).unwrap().for_cloud();
         member.is_up = true;
         state.balancer.members.put(member);
     };

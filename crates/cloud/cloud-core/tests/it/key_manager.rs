@@ -1,6 +1,7 @@
 //! The key manager: rights, limits and the life of secrets.
 
 use cloud_core::fuzz::Scene;
+use cloud_state::Owned;
 use cloud_state::vault::Vault;
 use serde_json::{Value, json};
 use types::Utime;
@@ -160,7 +161,7 @@ fn a_secret_goes_when_it_expires() {
 
     let past = Utime::from_secs(1_700_000_000);
     let mut s = s.with_change(|state| {
-        let mut secret = state.key_manager.secrets.get(id).unwrap().clone();
+        let mut secret = state.key_manager.secrets.get(id).unwrap().for_cloud();
         secret.expiration = Some(past.into());
         state.key_manager.secrets.put(secret);
     });
@@ -193,7 +194,7 @@ fn a_payload_is_sealed_in_the_store_and_never_printed() {
     let encoded = "aHVzaGh1c2hodXNo";
 
     let mut state = s.state().clone();
-    let secret = state.key_manager.secrets.get(path.rsplit('/').next().unwrap()).unwrap().clone();
+    let secret = state.key_manager.secrets.get(path.rsplit('/').next().unwrap()).unwrap().for_cloud();
     assert!(!format!("{secret:?}").contains(encoded));
 
     state.key_manager.secrets.put(secret);

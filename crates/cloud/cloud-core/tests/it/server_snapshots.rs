@@ -7,7 +7,7 @@ use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobOutcome, JobUpdate};
 use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Prepare, Remove, Take, Undo};
 use cloud_state::volume::{ServerSnapshotStatus, Status};
-use cloud_state::{Options, State};
+use cloud_state::{Options, Owned, State};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -282,7 +282,7 @@ fn a_volume_that_another_server_has_is_never_rolled_back() {
     let scene = Scene::default();
     let id = scene.names["$os-volume_attachments"].clone();
     let mut scene = scene.with_change(|state| {
-        let mut volume = state.volume.volumes.get(&id).unwrap().clone();
+        let mut volume = state.volume.volumes.get(&id).unwrap().for_cloud();
         volume.multiattach = true;
         state.volume.save(volume);
     });
@@ -398,7 +398,7 @@ impl Stepped {
         ok(&mut scene, "member", &rollback(&snapshot, json!({"stop": true, "start": true})));
 
         let mut state = scene.state().clone();
-        let mut stopped = server(&scene, &state).clone();
+        let mut stopped = server(&scene, &state).for_cloud();
         stopped.power = host_state::Power::Off;
         stopped.task.as_mut().unwrap().steps.remove(0);
         state.compute.save(stopped);
@@ -494,7 +494,7 @@ fn a_server_whose_rollback_is_stuck_can_be_deleted_and_leaves_its_volume_in_erro
     let mut rollback = Stepped::begin();
     rollback.finish(1, JobOutcome::Done);
     rollback.finish(1, failed(true));
-    let mut stuck = server(&rollback.scene, &rollback.state).clone();
+    let mut stuck = server(&rollback.scene, &rollback.state).for_cloud();
     stuck.task.as_mut().unwrap().since = Default::default();
     rollback.state.compute.save(stuck);
 
@@ -529,7 +529,7 @@ fn a_guest_with_an_agent_is_frozen_while_its_snapshot_is_taken() {
         (json!({"Err": "no agent"}), json!({"Ok": 0}), true, (Error, 0)),
     ] {
         let scene = Scene::default();
-        let mut with_agent = server(&scene, scene.state()).clone();
+        let mut with_agent = server(&scene, scene.state()).for_cloud();
         with_agent.hardware.profile.machine.guest_agent = true;
         with_agent.hardware.image.insert("os_require_quiesce".into(), must_freeze.to_string());
         let mut scene = scene.with_change(|state| state.compute.save(with_agent));

@@ -1,6 +1,7 @@
 //! Nothing copies, changes or starts on a volume while it settles after a reset of its status.
 
 use cloud_core::fuzz::Scene;
+use cloud_state::Owned;
 use cloud_state::volume::{Task, Volume};
 use serde_json::{Value, json};
 
@@ -47,7 +48,7 @@ fn with_root_volume() -> Scene {
 
 /// What is wrong, unless a request is refused while the volume settles, and works afterwards.
 fn finding(scene: Scene, volume: &str, request: &str) -> Option<String> {
-    let v = scene.state().volume.volumes.get(&scene.names[volume]).unwrap().clone();
+    let v = scene.state().volume.volumes.get(&scene.names[volume]).unwrap().for_cloud();
     let reset = json!({"os-reset_status": {"status": v.status.word()}});
 
     // A scene's jobs end at once, so no request could leave the volume in this state.
@@ -120,7 +121,7 @@ fn act_on_volume(scene: &mut Scene, body: &Value) {
 }
 
 fn record(scene: &Scene) -> Volume {
-    scene.state().volume.volumes.get(&scene.names["$volumes"]).unwrap().clone()
+    scene.state().volume.volumes.get(&scene.names["$volumes"]).unwrap().for_cloud()
 }
 
 #[test]

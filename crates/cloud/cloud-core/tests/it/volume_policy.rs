@@ -10,9 +10,9 @@ use http_core::Method::Get;
 fn every_path_of_a_project_has_its_rule() {
     for r in ROUTES {
         let is_right = match r.entry.may {
-            Rule("project", _) => r.path.starts_with("/v3/{project_id}/"),
-            Rule("admin", _) => r.path.starts_with("/v3/default-types"),
-            Rule(name, _) => (name, r.path) == ("get_version", "/v3"),
+            Rule(rule, _) if rule.name == "project" => r.path.starts_with("/v3/{project_id}/"),
+            Rule(rule, _) if rule.name == "admin" => r.path.starts_with("/v3/default-types"),
+            Rule(rule, _) => (rule.name, r.path) == ("get_version", "/v3"),
             Everybody => r.path == "/",
         };
         assert!(is_right, "{}", r.path);

@@ -7,7 +7,6 @@ pub mod objects;
 pub mod properties;
 pub mod tags;
 
-use crate::visibility::is_admin;
 use cloud_api::NoContent;
 use cloud_state::image::{Namespace, Times};
 use cloud_state::{Ctx, Halt, State};
@@ -18,7 +17,7 @@ use std::collections::BTreeMap;
 const BYTES_MAX: usize = 1 << 20;
 
 fn is_visible(ctx: &Ctx<'_>, namespace: &Namespace) -> bool {
-    namespace.is_public || is_admin(ctx) || ctx.caller().project() == Some(&namespace.owner)
+    namespace.is_public || ctx.caller().sees(&namespace.owner)
 }
 
 fn missing(what: &str, name: &str) -> Fault {

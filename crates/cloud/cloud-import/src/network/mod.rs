@@ -4,6 +4,7 @@ pub mod ports;
 
 use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_network::checks;
+use cloud_state::Owned;
 use cloud_state::network::{
     ALL_PROJECTS, Access, BandwidthRule, Group, GroupRule, GroupsBy, Mode, Network, NetworksBy, ObjectType,
     Pool, PortsBy, QosPolicy, Quota, Range, RbacPolicy, RulesBy, Scope, StaticRoute, Subnet, Tables, Wire,
@@ -233,9 +234,9 @@ pub fn security_group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Faul
         if all.ports.totals(PortsBy::Group(&own)).count > 0 {
             return refuse(format!("Its project has the default group {own} here, with ports. Delete them."));
         }
-        all.rules.remove_by(RulesBy::Group(&own));
-        all.rules.remove_by(RulesBy::Remote(&own));
-        all.groups.remove(&own);
+        all.rules.remove_by_for_cloud(RulesBy::Group(&own));
+        all.rules.remove_by_for_cloud(RulesBy::Remote(&own));
+        all.groups.remove_for_cloud(&own);
     }
 
     all.groups.put(Group { id, project, name, stateful: r.flag("stateful", true), meta: r.meta()? });
@@ -292,7 +293,7 @@ pub fn rbac_policy(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
 
     macro_rules! open {
         ($table:ident, $field:ident = $value:expr) => {{
-            let mut object = need(&all.$table, "object", &row.object)?.clone();
+            let mut object = need(&all.$table, "object", &row.object)?.for_cloud();
             if for_all {
                 object.$field = $value;
                 all.$table.put(object);

@@ -4,12 +4,12 @@ use super::{qos_of, routes};
 use crate::compute::check_server_is_absent;
 use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_network::checks;
-use cloud_state::State;
 use cloud_state::balancer::PORT_OWNER;
 use cloud_state::network::{
     Fixed, Floating, Gateway, INTERFACE, Pair, Port, PortForwarding, PortsBy, Router, Tables, Target, Trunk,
     TrunkRole, Withheld,
 };
+use cloud_state::{Owned, State};
 use core::net::{IpAddr, SocketAddrV4};
 use http_core::Fault;
 use ipnet::IpNet;
@@ -129,7 +129,7 @@ pub fn trunk(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     ports.push((parent.clone(), None));
     for (port, vlan) in ports {
         let trunk = Some(TrunkRole { trunk: id.clone(), parent: parent.clone(), vlan });
-        all.ports.put(Port { trunk, ..need(&all.ports, "port", &port)?.clone() });
+        all.ports.put(Port { trunk, ..need(&all.ports, "port", &port)?.for_cloud() });
     }
 
     let project = r.text("project_id");

@@ -6,6 +6,7 @@ use super::host::{Host, Leftover, Stamp};
 use super::host_fault::{HostFault, HostFaultKind};
 use super::server::{Server, ServersBy, Size};
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
 use levels::CloudLevel;
@@ -193,16 +194,22 @@ pub enum FlavorsBy<'a> {
 
 impl IndexKey<Flavor> for FlavorsBy<'_> {}
 
-/// A user's public key.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct KeyPair {
-    pub user: String,
-    pub name: String,
-    pub kind: String,
-    pub public: String,
-    pub fingerprint: String,
-    pub number: u32,
-    pub created: Timestamp,
+owned! {
+    /// A user's public key.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct KeyPair {
+        pub user: String,
+        pub name: String,
+        pub kind: String,
+        pub public: String,
+        pub fingerprint: String,
+        pub number: u32,
+        pub created: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::user(&self.user)
+    }
 }
 
 impl KeyPair {
@@ -272,17 +279,23 @@ pub enum AggregatesBy<'a> {
 
 impl IndexKey<Aggregate> for AggregatesBy<'_> {}
 
-/// Servers that want to be together, or apart.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Group {
-    pub id: String,
-    pub name: String,
-    pub policy: String,
-    /// `max_server_per_host`.
-    pub most: Option<u32>,
-    pub project: String,
-    pub user: String,
-    pub created: Timestamp,
+owned! {
+    /// Servers that want to be together, or apart.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Group {
+        pub id: String,
+        pub name: String,
+        pub policy: String,
+        /// `max_server_per_host`.
+        pub most: Option<u32>,
+        pub project: String,
+        pub user: String,
+        pub created: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Row for Group {

@@ -6,6 +6,8 @@
 use super::disks::DiskJob;
 use super::hardware::ServerHardware;
 use crate::index::{Amounts, Entries, IndexKey, Totals};
+use crate::owned::Owned;
+use crate::owned::{Target, owned};
 use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
 use crate::volume::{Reimage, SnapshotStage};
@@ -254,64 +256,70 @@ pub struct Nic {
     pub plug: Plug,
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Server {
-    pub id: String,
-    pub number: u32,
-    pub name: String,
-    pub description: Option<String>,
-    pub hostname: String,
-    pub project: String,
-    pub user: String,
-    pub created: Timestamp,
-    pub updated: Timestamp,
-    pub launched: Option<Timestamp>,
-    /// When it was deleted. Its record stays for a while: clients ask what has changed.
-    pub ended: Option<Timestamp>,
-    pub size: Size,
-    /// Its size before a resize that nobody has confirmed.
-    pub old_size: Option<Size>,
-    pub image: Option<String>,
-    pub key: Option<Key>,
-    pub user_data: Option<String>,
-    pub metadata: BTreeMap<String, String>,
-    pub tags: Vec<String>,
-    pub access_v4: String,
-    pub access_v6: String,
-    pub admin_pass: Option<String>,
-    pub config_drive: bool,
-    /// `OS-DCF:diskConfig` is `AUTO`.
-    pub auto_disk: bool,
-    /// The zone that its user wants.
-    pub zone: Option<String>,
-    pub group: Option<String>,
-    pub reservation: String,
-    pub launch_index: u32,
-    pub host: Option<String>,
-    /// The host that it moves to, or would go back to.
-    pub next_host: Option<String>,
-    #[serde(rename = "life")]
-    pub vm_state: VmState,
-    /// As the host says.
-    pub power: Power,
-    /// The last start that the host reported.
-    pub started: u64,
-    #[serde(rename = "wish")]
-    pub desired: DesiredState,
-    pub task: Option<Task>,
-    #[serde(rename = "trouble")]
-    pub fault: Option<ServerFault>,
-    pub locked: bool,
-    /// The lock is an administrator's: the owner cannot open it.
-    #[serde(default)]
-    pub locked_by_admin: bool,
-    pub locked_reason: Option<String>,
-    pub disks: Vec<Disk>,
-    /// An image of `vms` that it starts from instead of its own first disk.
-    pub rescue: Option<String>,
-    pub nics: Vec<Nic>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub hardware: ServerHardware,
+owned! {
+    #[derive(Serialize, Deserialize, Debug, PartialEq, Eq)]
+    pub struct Server {
+        pub id: String,
+        pub number: u32,
+        pub name: String,
+        pub description: Option<String>,
+        pub hostname: String,
+        pub project: String,
+        pub user: String,
+        pub created: Timestamp,
+        pub updated: Timestamp,
+        pub launched: Option<Timestamp>,
+        /// When it was deleted. Its record stays for a while: clients ask what has changed.
+        pub ended: Option<Timestamp>,
+        pub size: Size,
+        /// Its size before a resize that nobody has confirmed.
+        pub old_size: Option<Size>,
+        pub image: Option<String>,
+        pub key: Option<Key>,
+        pub user_data: Option<String>,
+        pub metadata: BTreeMap<String, String>,
+        pub tags: Vec<String>,
+        pub access_v4: String,
+        pub access_v6: String,
+        pub admin_pass: Option<String>,
+        pub config_drive: bool,
+        /// `OS-DCF:diskConfig` is `AUTO`.
+        pub auto_disk: bool,
+        /// The zone that its user wants.
+        pub zone: Option<String>,
+        pub group: Option<String>,
+        pub reservation: String,
+        pub launch_index: u32,
+        pub host: Option<String>,
+        /// The host that it moves to, or would go back to.
+        pub next_host: Option<String>,
+        #[serde(rename = "life")]
+        pub vm_state: VmState,
+        /// As the host says.
+        pub power: Power,
+        /// The last start that the host reported.
+        pub started: u64,
+        #[serde(rename = "wish")]
+        pub desired: DesiredState,
+        pub task: Option<Task>,
+        #[serde(rename = "trouble")]
+        pub fault: Option<ServerFault>,
+        pub locked: bool,
+        /// The lock is an administrator's: the owner cannot open it.
+        #[serde(default)]
+        pub locked_by_admin: bool,
+        pub locked_reason: Option<String>,
+        pub disks: Vec<Disk>,
+        /// An image of `vms` that it starts from instead of its own first disk.
+        pub rescue: Option<String>,
+        pub nics: Vec<Nic>,
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub hardware: ServerHardware,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Server {
@@ -420,7 +428,7 @@ impl Server {
             locked_by_admin: false,
             locked_reason: None,
             description: None,
-            ..s.clone()
+            ..s.for_cloud()
         };
         quiet(self) != quiet(old)
     }

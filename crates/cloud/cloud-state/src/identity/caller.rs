@@ -23,9 +23,24 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// True with a role of this name.
-    pub fn has(&self, role: &str) -> bool {
+    /// True with a role of this name. Services ask a [`Rule`](crate::rights::Rule) instead.
+    pub(crate) fn has(&self, role: &str) -> bool {
         self.role_names.contains(role)
+    }
+
+    /// True for an administrator of the cloud. It is for what stock, too, decides without a named rule.
+    pub fn is_admin(&self) -> bool {
+        self.has("admin")
+    }
+
+    /// True for the login of a stock service.
+    pub fn is_service(&self) -> bool {
+        self.has("service")
+    }
+
+    /// True if the resources of this project exist for the caller, even those that are not shared.
+    pub fn sees(&self, project: &str) -> bool {
+        self.is_admin() || self.project() == Some(project)
     }
 
     /// The project that the token is for.

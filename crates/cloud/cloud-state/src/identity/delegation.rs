@@ -1,6 +1,7 @@
 //! The records of trusts, and of the credentials that users keep here.
 
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::Row;
 use crate::timestamp::Timestamp;
 use levels::CloudLevel;
@@ -8,20 +9,26 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A trustor lends some of their roles in one project to a trustee.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Trust {
-    pub id: String,
-    pub trustor: String,
-    pub trustee: String,
-    /// Without one there are no roles, and its tokens have no scope.
-    pub project: Option<String>,
-    pub roles: BTreeSet<String>,
-    /// Its tokens name the trustor as their user.
-    pub impersonation: bool,
-    pub expires: Option<Timestamp>,
-    /// Tokens that it still gives. Those that it gave last to their own end.
-    pub remaining_uses: Option<u64>,
+owned! {
+    /// A trustor lends some of their roles in one project to a trustee.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Trust {
+        pub id: String,
+        pub trustor: String,
+        pub trustee: String,
+        /// Without one there are no roles, and its tokens have no scope.
+        pub project: Option<String>,
+        pub roles: BTreeSet<String>,
+        /// Its tokens name the trustor as their user.
+        pub impersonation: bool,
+        pub expires: Option<Timestamp>,
+        /// Tokens that it still gives. Those that it gave last to their own end.
+        pub remaining_uses: Option<u64>,
+    }
+
+    fn target(&self) -> Target {
+        Target::user(&self.trustor)
+    }
 }
 
 impl Row for Trust {
@@ -55,14 +62,20 @@ pub enum TrustsBy<'a> {
 
 impl IndexKey<Trust> for TrustsBy<'_> {}
 
-/// A secret of a user that other services read or check, such as a pair of EC2 keys.
-#[derive(Serialize, Deserialize, Clone)]
-pub struct UserCredential {
-    pub id: String,
-    pub user: String,
-    pub project: Option<String>,
-    pub credential_type: String,
-    pub blob: String,
+owned! {
+    /// A secret of a user that other services read or check, such as a pair of EC2 keys.
+    #[derive(Serialize, Deserialize)]
+    pub struct UserCredential {
+        pub id: String,
+        pub user: String,
+        pub project: Option<String>,
+        pub credential_type: String,
+        pub blob: String,
+    }
+
+    fn target(&self) -> Target {
+        Target::user(&self.user)
+    }
 }
 
 impl fmt::Debug for UserCredential {

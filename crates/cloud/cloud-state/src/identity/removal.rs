@@ -2,7 +2,7 @@
 
 use super::delegation::{TrustsBy, UserCredentialsBy};
 use super::limits::LimitsBy;
-use super::rows::{Actor, AssignmentTarget, Tables};
+use super::rows::{AccessRulesBy, Actor, AssignmentTarget, CredentialsBy, Tables};
 
 impl Tables {
     /// Removes a user, with all that is his.
@@ -10,11 +10,11 @@ impl Tables {
         let actor = Actor::User(id.to_owned());
         self.assignments.remove_all(|a| a.actor == actor);
         self.members.remove_all(|m| m.user == id);
-        self.credentials.remove_all(|c| c.user == id);
-        self.access_rules.remove_all(|r| r.user == id);
-        self.trusts.remove_by(TrustsBy::Trustor(id));
-        self.trusts.remove_by(TrustsBy::Trustee(id));
-        self.user_credentials.remove_by(UserCredentialsBy::User(id));
+        self.credentials.remove_by_for_cloud(CredentialsBy::User(id));
+        self.access_rules.remove_by_for_cloud(AccessRulesBy::User(id));
+        self.trusts.remove_by_for_cloud(TrustsBy::Trustor(id));
+        self.trusts.remove_by_for_cloud(TrustsBy::Trustee(id));
+        self.user_credentials.remove_by_for_cloud(UserCredentialsBy::User(id));
         self.remove_user_record(id);
     }
 
@@ -30,7 +30,7 @@ impl Tables {
     pub fn drop_role(&mut self, id: &str) {
         self.assignments.remove_all(|a| a.role == id);
         self.implied.remove_all(|i| i.prior == id || i.implied == id);
-        self.trusts.remove_by(TrustsBy::Role(id));
+        self.trusts.remove_by_for_cloud(TrustsBy::Role(id));
         self.roles.remove(id);
     }
 
@@ -39,9 +39,9 @@ impl Tables {
         let project = AssignmentTarget::Project(id.to_owned());
         let domain = AssignmentTarget::Domain(id.to_owned());
         self.assignments.remove_all(|a| a.target == project || a.target == domain);
-        self.credentials.remove_all(|c| c.project == id);
-        self.trusts.remove_by(TrustsBy::Project(id));
-        self.user_credentials.remove_by(UserCredentialsBy::Project(id));
+        self.credentials.remove_by_for_cloud(CredentialsBy::Project(id));
+        self.trusts.remove_by_for_cloud(TrustsBy::Project(id));
+        self.user_credentials.remove_by_for_cloud(UserCredentialsBy::Project(id));
         self.limits.remove_by(LimitsBy::Holder(id));
         self.directories.remove(id);
 

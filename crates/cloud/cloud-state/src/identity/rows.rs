@@ -6,6 +6,7 @@ use super::limits::{Limit, RegisteredLimit};
 use super::openid::{FEDERATED, FederatedId};
 use super::password_rules::{Authorization, PasswordState};
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
 use levels::CloudLevel;
@@ -502,22 +503,28 @@ pub enum EndpointsBy<'a> {
 
 impl IndexKey<Endpoint> for EndpointsBy<'_> {}
 
-/// An application credential: a way to log in for one project, with some of a user's roles.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Credential {
-    pub id: String,
-    pub name: String,
-    pub description: Option<String>,
-    pub user: String,
-    pub project: String,
-    pub roles: Vec<String>,
-    /// Microseconds.
-    pub expires: Option<u64>,
-    /// It may make others. `None` (nobody said) is no.
-    pub unrestricted: Option<bool>,
-    /// Access rules that it is confined to, by their ids.
-    pub access_rules: Option<Vec<String>>,
-    pub secret: Secret,
+owned! {
+    /// An application credential: a way to log in for one project, with some of a user's roles.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Credential {
+        pub id: String,
+        pub name: String,
+        pub description: Option<String>,
+        pub user: String,
+        pub project: String,
+        pub roles: Vec<String>,
+        /// Microseconds.
+        pub expires: Option<u64>,
+        /// It may make others. `None` (nobody said) is no.
+        pub unrestricted: Option<bool>,
+        /// Access rules that it is confined to, by their ids.
+        pub access_rules: Option<Vec<String>>,
+        pub secret: Secret,
+    }
+
+    fn target(&self) -> Target {
+        Target::user(&self.user)
+    }
 }
 
 impl Row for Credential {
@@ -530,6 +537,7 @@ impl Row for Credential {
     fn index(&self, entries: &mut Entries<Credential>) {
         entries.add(CredentialsBy::Name(&self.user, &self.name));
         entries.add(CredentialsBy::User(&self.user));
+        entries.add(CredentialsBy::Project(&self.project));
     }
 }
 
@@ -539,6 +547,7 @@ pub enum CredentialsBy<'a> {
     /// User and name.
     Name(&'a str, &'a str),
     User(&'a str),
+    Project(&'a str),
 }
 
 impl IndexKey<Credential> for CredentialsBy<'_> {}
@@ -552,14 +561,20 @@ pub enum Secret {
     Chosen(String),
 }
 
-/// One kind of request, by service, method and path.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct AccessRule {
-    pub id: String,
-    pub user: String,
-    pub service: String,
-    pub path: String,
-    pub method: String,
+owned! {
+    /// One kind of request, by service, method and path.
+    #[derive(Serialize, Deserialize, Debug, PartialEq, Eq)]
+    pub struct AccessRule {
+        pub id: String,
+        pub user: String,
+        pub service: String,
+        pub path: String,
+        pub method: String,
+    }
+
+    fn target(&self) -> Target {
+        Target::user(&self.user)
+    }
 }
 
 impl Row for AccessRule {

@@ -3,6 +3,7 @@
 use super::metadefs::Namespace;
 use crate::index::{Entries, IndexKey};
 use crate::list::{Key, Listed};
+use crate::owned::{Target, owned};
 use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
 use levels::CloudLevel;
@@ -114,33 +115,39 @@ pub enum Writer {
     Download { uri: String },
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Image {
-    pub id: String,
-    /// Its project.
-    pub owner: String,
-    pub name: Option<String>,
-    pub status: Status,
-    pub visibility: Visibility,
-    pub disk_format: Option<String>,
-    pub container_format: Option<String>,
-    pub protected: bool,
-    pub hidden: bool,
-    pub min_disk: u64,
-    pub min_ram: u64,
-    pub tags: BTreeSet<String>,
-    /// All further keys; their values are text.
-    pub properties: Map<String, Value>,
-    pub content: Option<Content>,
-    pub writer: Option<Writer>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub import: Option<Import>,
-    /// Why its work does not go on.
-    pub why: Option<String>,
-    /// When the work began.
-    pub since: Timestamp,
-    pub created: Timestamp,
-    pub updated: Timestamp,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Image {
+        pub id: String,
+        /// Its project.
+        pub owner: String,
+        pub name: Option<String>,
+        pub status: Status,
+        pub visibility: Visibility,
+        pub disk_format: Option<String>,
+        pub container_format: Option<String>,
+        pub protected: bool,
+        pub hidden: bool,
+        pub min_disk: u64,
+        pub min_ram: u64,
+        pub tags: BTreeSet<String>,
+        /// All further keys; their values are text.
+        pub properties: Map<String, Value>,
+        pub content: Option<Content>,
+        pub writer: Option<Writer>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub import: Option<Import>,
+        /// Why its work does not go on.
+        pub why: Option<String>,
+        /// When the work began.
+        pub since: Timestamp,
+        pub created: Timestamp,
+        pub updated: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.owner)
+    }
 }
 
 impl Image {
@@ -279,14 +286,20 @@ impl Listed for Image {
     }
 }
 
-/// An image that is shared with a project.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Member {
-    pub image: String,
-    pub project: String,
-    pub status: MemberStatus,
-    pub created: Timestamp,
-    pub updated: Timestamp,
+owned! {
+    /// An image that is shared with a project.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Member {
+        pub image: String,
+        pub project: String,
+        pub status: MemberStatus,
+        pub created: Timestamp,
+        pub updated: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Member {

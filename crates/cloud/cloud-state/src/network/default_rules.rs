@@ -1,6 +1,7 @@
 //! [`DefaultRules`]: the rules that new security groups get.
 
 use super::rows::GroupRule;
+use crate::owned::Owned;
 use crate::table::Row;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -24,7 +25,7 @@ impl Row for DefaultRules {
     }
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
+#[derive(Serialize, Deserialize, Debug)]
 pub struct DefaultRule {
     /// It has no project and no group. With any `remote`, a new rule names its own group.
     pub rule: GroupRule,
@@ -32,4 +33,11 @@ pub struct DefaultRule {
     pub in_default: bool,
     /// For all other groups.
     pub in_others: bool,
+}
+
+/// Its rule is a template, which no project owns.
+impl Clone for DefaultRule {
+    fn clone(&self) -> DefaultRule {
+        DefaultRule { rule: self.rule.for_cloud(), ..*self }
+    }
 }

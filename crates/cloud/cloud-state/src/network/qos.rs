@@ -3,6 +3,7 @@
 use super::meta::Meta;
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::Row;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -17,17 +18,23 @@ pub struct BandwidthRule {
     pub burst_kbits: u32,
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct QosPolicy {
-    pub id: String,
-    pub project: String,
-    pub name: String,
-    pub shared: bool,
-    /// The project's new networks get it.
-    pub is_default: bool,
-    /// At most one for each direction.
-    pub rules: Vec<BandwidthRule>,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct QosPolicy {
+        pub id: String,
+        pub project: String,
+        pub name: String,
+        pub shared: bool,
+        /// The project's new networks get it.
+        pub is_default: bool,
+        /// At most one for each direction.
+        pub rules: Vec<BandwidthRule>,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Row for QosPolicy {

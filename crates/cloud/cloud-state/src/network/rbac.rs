@@ -1,6 +1,7 @@
 //! [`RbacPolicy`]: a resource that is shared with another project, or with all.
 
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::Row;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -24,15 +25,21 @@ pub enum Access {
     External,
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct RbacPolicy {
-    pub id: String,
-    pub project: String,
-    pub object_type: ObjectType,
-    pub object: String,
-    pub access: Access,
-    /// A project, or [`ALL_PROJECTS`].
-    pub target: String,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct RbacPolicy {
+        pub id: String,
+        pub project: String,
+        pub object_type: ObjectType,
+        pub object: String,
+        pub access: Access,
+        /// A project, or [`ALL_PROJECTS`].
+        pub target: String,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Row for RbacPolicy {

@@ -12,6 +12,7 @@ use super::topology::Topology;
 use super::vlans::{SegmentRange, Trunk, TrunkRole};
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
+use crate::owned::{self, owned};
 use crate::table::{Migration, Row};
 use core::net::IpAddr;
 use ipnet::IpNet;
@@ -78,7 +79,7 @@ impl Tables {
     /// other projects may use them by its policies. A network that was external for it alone stays external
     /// for nobody: its routers may still have their gateways there.
     pub fn drop_project(&mut self, project: &str) {
-        self.rbac.remove_by(RbacBy::Target(project));
+        self.rbac.remove_by_for_cloud(RbacBy::Target(project));
         self.topologies.remove(project);
     }
 }
@@ -116,30 +117,36 @@ const OPTIONAL_FIELDS: &[Migration] = &[Migration {
     },
 }];
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Network {
-    pub id: String,
-    pub project: String,
-    pub name: String,
-    pub up: bool,
-    pub shared: bool,
-    /// Routers may have their gateway here, and floating addresses come from it.
-    pub external: bool,
-    pub is_default: bool,
-    /// Whether new ports are filtered.
-    pub port_security: bool,
-    pub mtu: u32,
-    pub wire: Wire,
-    /// It is external only for the projects that RBAC policies name. From format level 2 on.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub is_restricted: bool,
-    /// For its ports that have none. From format level 2 on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub qos_policy: Option<String>,
-    /// Of its ports' names, with the last dot. From format level 3 on.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub dns_domain: String,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Network {
+        pub id: String,
+        pub project: String,
+        pub name: String,
+        pub up: bool,
+        pub shared: bool,
+        /// Routers may have their gateway here, and floating addresses come from it.
+        pub external: bool,
+        pub is_default: bool,
+        /// Whether new ports are filtered.
+        pub port_security: bool,
+        pub mtu: u32,
+        pub wire: Wire,
+        /// It is external only for the projects that RBAC policies name. From format level 2 on.
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        pub is_restricted: bool,
+        /// For its ports that have none. From format level 2 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub qos_policy: Option<String>,
+        /// Of its ports' names, with the last dot. From format level 3 on.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        pub dns_domain: String,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Network {
@@ -228,27 +235,33 @@ impl Mode {
     }
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Subnet {
-    pub id: String,
-    pub project: String,
-    pub network: String,
-    pub name: String,
-    pub cidr: IpNet,
-    pub gateway: Option<IpAddr>,
-    pub dhcp: bool,
-    pub ra_mode: Option<Mode>,
-    pub address_mode: Option<Mode>,
-    /// Addresses are given out of these.
-    pub ranges: Vec<Range>,
-    pub dns: Vec<IpAddr>,
-    #[serde(rename = "ways")]
-    pub host_routes: Vec<StaticRoute>,
-    /// The pool that it was cut from.
-    pub pool: Option<String>,
-    /// Only for ports of these owners, if there are any.
-    pub service_types: Vec<String>,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Subnet {
+        pub id: String,
+        pub project: String,
+        pub network: String,
+        pub name: String,
+        pub cidr: IpNet,
+        pub gateway: Option<IpAddr>,
+        pub dhcp: bool,
+        pub ra_mode: Option<Mode>,
+        pub address_mode: Option<Mode>,
+        /// Addresses are given out of these.
+        pub ranges: Vec<Range>,
+        pub dns: Vec<IpAddr>,
+        #[serde(rename = "ways")]
+        pub host_routes: Vec<StaticRoute>,
+        /// The pool that it was cut from.
+        pub pool: Option<String>,
+        /// Only for ports of these owners, if there are any.
+        pub service_types: Vec<String>,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Subnet {
@@ -291,21 +304,27 @@ pub enum SubnetsBy<'a> {
 
 impl IndexKey<Subnet> for SubnetsBy<'_> {}
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Pool {
-    pub id: String,
-    pub project: String,
-    pub name: String,
-    pub prefixes: Vec<IpNet>,
-    pub default_length: u8,
-    pub min_length: u8,
-    pub max_length: u8,
-    pub shared: bool,
-    pub is_default: bool,
-    /// Addresses that one project may have out of it (of IPv6: networks of length 64).
-    pub quota: Option<u64>,
-    pub scope: Option<String>,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Pool {
+        pub id: String,
+        pub project: String,
+        pub name: String,
+        pub prefixes: Vec<IpNet>,
+        pub default_length: u8,
+        pub min_length: u8,
+        pub max_length: u8,
+        pub shared: bool,
+        pub is_default: bool,
+        /// Addresses that one project may have out of it (of IPv6: networks of length 64).
+        pub quota: Option<u64>,
+        pub scope: Option<String>,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Pool {
@@ -336,14 +355,20 @@ pub enum PoolsBy<'a> {
 
 impl IndexKey<Pool> for PoolsBy<'_> {}
 
-/// Addresses of one scope do not overlap.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Scope {
-    pub id: String,
-    pub project: String,
-    pub name: String,
-    pub version: u8,
-    pub shared: bool,
+owned! {
+    /// Addresses of one scope do not overlap.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Scope {
+        pub id: String,
+        pub project: String,
+        pub name: String,
+        pub version: u8,
+        pub shared: bool,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Row for Scope {
@@ -379,48 +404,54 @@ pub struct Pair {
     pub net: IpNet,
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Port {
-    pub id: String,
-    /// Empty for ports that the service has for itself.
-    pub project: String,
-    pub network: String,
-    pub name: String,
-    pub mac: String,
-    pub up: bool,
-    /// The server or router that it belongs to.
-    pub device: String,
-    /// `compute:nova`, `network:router_interface` ...
-    pub owner: String,
-    pub ips: Vec<Fixed>,
-    pub pairs: Vec<Pair>,
-    /// False: it is not filtered at all.
-    pub security: bool,
-    pub groups: Vec<String>,
-    /// The host that it is on, or shall be.
-    pub host: String,
-    /// A second host that has it, while its server moves there live. From format level 2 on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub migrating_to: Option<String>,
-    /// Its host has said that it is connected.
-    pub wired: bool,
-    /// It was made for its server, and goes with it.
-    pub of_server: bool,
-    pub vnic: String,
-    pub profile: Map<String, Value>,
-    /// From format level 2 on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub qos_policy: Option<String>,
-    /// From format level 2 on.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub dhcp_options: Vec<DhcpOption>,
-    /// From format level 3 on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub trunk: Option<TrunkRole>,
-    /// In lower case. From format level 3 on.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub dns_name: String,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Port {
+        pub id: String,
+        /// Empty for ports that the service has for itself.
+        pub project: String,
+        pub network: String,
+        pub name: String,
+        pub mac: String,
+        pub up: bool,
+        /// The server or router that it belongs to.
+        pub device: String,
+        /// `compute:nova`, `network:router_interface` ...
+        pub owner: String,
+        pub ips: Vec<Fixed>,
+        pub pairs: Vec<Pair>,
+        /// False: it is not filtered at all.
+        pub security: bool,
+        pub groups: Vec<String>,
+        /// The host that it is on, or shall be.
+        pub host: String,
+        /// A second host that has it, while its server moves there live. From format level 2 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub migrating_to: Option<String>,
+        /// Its host has said that it is connected.
+        pub wired: bool,
+        /// It was made for its server, and goes with it.
+        pub of_server: bool,
+        pub vnic: String,
+        pub profile: Map<String, Value>,
+        /// From format level 2 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub qos_policy: Option<String>,
+        /// From format level 2 on.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub dhcp_options: Vec<DhcpOption>,
+        /// From format level 3 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub trunk: Option<TrunkRole>,
+        /// In lower case. From format level 3 on.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        pub dns_name: String,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Port {
@@ -525,13 +556,19 @@ pub enum PortsBy<'a> {
 
 impl IndexKey<Port> for PortsBy<'_> {}
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Group {
-    pub id: String,
-    pub project: String,
-    pub name: String,
-    pub stateful: bool,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Group {
+        pub id: String,
+        pub project: String,
+        pub name: String,
+        pub stateful: bool,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Row for Group {
@@ -561,24 +598,30 @@ pub enum GroupsBy<'a> {
 
 impl IndexKey<Group> for GroupsBy<'_> {}
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct GroupRule {
-    pub id: String,
-    pub project: String,
-    pub group: String,
-    pub is_v6: bool,
-    pub ingress: bool,
-    /// As it was given: a name or a number.
-    pub protocol: Option<String>,
-    /// Of ICMP these are type and code.
-    pub min: Option<u16>,
-    pub max: Option<u16>,
-    pub prefix: Option<IpNet>,
-    /// Ports that are in this group.
-    pub remote: Option<String>,
-    /// None: nobody said.
-    pub description: Option<String>,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct GroupRule {
+        pub id: String,
+        pub project: String,
+        pub group: String,
+        pub is_v6: bool,
+        pub ingress: bool,
+        /// As it was given: a name or a number.
+        pub protocol: Option<String>,
+        /// Of ICMP these are type and code.
+        pub min: Option<u16>,
+        pub max: Option<u16>,
+        pub prefix: Option<IpNet>,
+        /// Ports that are in this group.
+        pub remote: Option<String>,
+        /// None: nobody said.
+        pub description: Option<String>,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Row for GroupRule {
@@ -618,18 +661,24 @@ pub struct Gateway {
     pub snat: bool,
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Router {
-    pub id: String,
-    pub project: String,
-    pub name: String,
-    pub up: bool,
-    pub gateway: Option<Gateway>,
-    #[serde(rename = "ways")]
-    pub routes: Vec<StaticRoute>,
-    /// Where it runs; empty while no host can take it.
-    pub host: String,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Router {
+        pub id: String,
+        pub project: String,
+        pub name: String,
+        pub up: bool,
+        pub gateway: Option<Gateway>,
+        #[serde(rename = "ways")]
+        pub routes: Vec<StaticRoute>,
+        /// Where it runs; empty while no host can take it.
+        pub host: String,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Row for Router {
@@ -681,16 +730,22 @@ pub struct Target {
     pub router: String,
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Floating {
-    pub id: String,
-    pub project: String,
-    pub network: String,
-    pub address: IpAddr,
-    /// The port that holds the address.
-    pub holder: String,
-    pub target: Option<Target>,
-    pub meta: Meta,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Floating {
+        pub id: String,
+        pub project: String,
+        pub network: String,
+        pub address: IpAddr,
+        /// The port that holds the address.
+        pub holder: String,
+        pub target: Option<Target>,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> owned::Target {
+        owned::Target::project(&self.project)
+    }
 }
 
 impl Row for Floating {

@@ -2,6 +2,7 @@
 
 use super::meta::Meta;
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::Row;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -41,17 +42,23 @@ pub enum SegmentRangesBy<'a> {
 
 impl IndexKey<SegmentRange> for SegmentRangesBy<'_> {}
 
-/// Its ports name it in [`super::Port::trunk`].
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Trunk {
-    pub id: String,
-    pub project: String,
-    pub name: String,
-    /// The port that the guest has.
-    pub parent: String,
-    /// False locks it against changes. Its traffic goes on.
-    pub up: bool,
-    pub meta: Meta,
+owned! {
+    /// Its ports name it in [`super::Port::trunk`].
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Trunk {
+        pub id: String,
+        pub project: String,
+        pub name: String,
+        /// The port that the guest has.
+        pub parent: String,
+        /// False locks it against changes. Its traffic goes on.
+        pub up: bool,
+        pub meta: Meta,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Row for Trunk {

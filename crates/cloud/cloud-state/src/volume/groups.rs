@@ -3,6 +3,7 @@
 //! A group has nothing in Ceph. Its volumes name it, and so do the snapshots of a group snapshot.
 
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::table::Row;
 use crate::timestamp::Timestamp;
 use levels::CloudLevel;
@@ -33,39 +34,51 @@ pub struct GroupType {
     pub created: Timestamp,
 }
 
-/// A group of volumes of one project.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Group {
-    pub id: String,
-    pub project: String,
-    pub name: Option<String>,
-    pub description: Option<String>,
-    pub status: GroupStatus,
-    /// It waits for its volumes to be made or removed (`status` says which).
-    pub is_busy: bool,
-    pub group_type: String,
-    /// The ids of the types that its volumes may have.
-    pub volume_types: BTreeSet<String>,
-    /// The group snapshot that it was made of.
-    pub source_snapshot: Option<String>,
-    /// The group that it was made of.
-    pub source_group: Option<String>,
-    pub created: Timestamp,
+owned! {
+    /// A group of volumes of one project.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Group {
+        pub id: String,
+        pub project: String,
+        pub name: Option<String>,
+        pub description: Option<String>,
+        pub status: GroupStatus,
+        /// It waits for its volumes to be made or removed (`status` says which).
+        pub is_busy: bool,
+        pub group_type: String,
+        /// The ids of the types that its volumes may have.
+        pub volume_types: BTreeSet<String>,
+        /// The group snapshot that it was made of.
+        pub source_snapshot: Option<String>,
+        /// The group that it was made of.
+        pub source_group: Option<String>,
+        pub created: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
-/// A snapshot of each volume of a group.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct GroupSnapshot {
-    pub id: String,
-    pub group: String,
-    pub project: String,
-    pub name: Option<String>,
-    pub description: Option<String>,
-    pub status: GroupStatus,
-    /// It waits for its snapshots to be made or removed (`status` says which).
-    pub is_busy: bool,
-    pub group_type: String,
-    pub created: Timestamp,
+owned! {
+    /// A snapshot of each volume of a group.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct GroupSnapshot {
+        pub id: String,
+        pub group: String,
+        pub project: String,
+        pub name: Option<String>,
+        pub description: Option<String>,
+        pub status: GroupStatus,
+        /// It waits for its snapshots to be made or removed (`status` says which).
+        pub is_busy: bool,
+        pub group_type: String,
+        pub created: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Row for GroupType {

@@ -6,6 +6,7 @@ use super::found::is_reusable_name;
 use super::groups::{Group, GroupSnapshot, GroupStatus, GroupType};
 use super::moves::{Discard, Move, MoveResult, Swap};
 use crate::index::{Entries, IndexKey};
+use crate::owned::{Target, owned};
 use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
 use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
@@ -246,50 +247,56 @@ pub enum Task {
     Delete,
 }
 
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Volume {
-    pub id: String,
-    pub project: String,
-    pub user: String,
-    pub name: Option<String>,
-    pub description: Option<String>,
-    /// GiB.
-    pub size: u64,
-    pub status: Status,
-    pub task: Option<Task>,
-    /// When the task began.
-    pub since: Timestamp,
-    /// Why it does not go on, or did not succeed.
-    pub why: Option<String>,
-    #[serde(rename = "kind")]
-    pub volume_type_id: String,
-    #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
-    pub placement: Placement,
-    pub snapshot: Option<String>,
-    pub source: Option<String>,
-    pub bootable: bool,
-    pub multiattach: bool,
-    pub metadata: Metadata,
-    /// Shown with the others: `readonly`, `attached_mode`.
-    pub own_metadata: Metadata,
-    /// Of the image that it began with.
-    pub image_metadata: Metadata,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encryption: Option<VolumeKey>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<String>,
-    // Earlier releases drop the next three fields when they change the record, and may do so.
-    /// Its imported image was tagged with its id.
-    #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
-    pub is_tagged: bool,
-    /// While it is being managed: the RBD id of the image that the request has found.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub found_id: Option<String>,
-    /// After a revert or rollback that has not ended: the RBD snapshot that settling returns it to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub undo_snapshot: Option<String>,
-    pub created: Timestamp,
-    pub updated: Option<Timestamp>,
+owned! {
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Volume {
+        pub id: String,
+        pub project: String,
+        pub user: String,
+        pub name: Option<String>,
+        pub description: Option<String>,
+        /// GiB.
+        pub size: u64,
+        pub status: Status,
+        pub task: Option<Task>,
+        /// When the task began.
+        pub since: Timestamp,
+        /// Why it does not go on, or did not succeed.
+        pub why: Option<String>,
+        #[serde(rename = "kind")]
+        pub volume_type_id: String,
+        #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
+        pub placement: Placement,
+        pub snapshot: Option<String>,
+        pub source: Option<String>,
+        pub bootable: bool,
+        pub multiattach: bool,
+        pub metadata: Metadata,
+        /// Shown with the others: `readonly`, `attached_mode`.
+        pub own_metadata: Metadata,
+        /// Of the image that it began with.
+        pub image_metadata: Metadata,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub encryption: Option<VolumeKey>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub group: Option<String>,
+        // Earlier releases drop the next three fields when they change the record, and may do so.
+        /// Its imported image was tagged with its id.
+        #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
+        pub is_tagged: bool,
+        /// While it is being managed: the RBD id of the image that the request has found.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub found_id: Option<String>,
+        /// After a revert or rollback that has not ended: the RBD snapshot that settling returns it to.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub undo_snapshot: Option<String>,
+        pub created: Timestamp,
+        pub updated: Option<Timestamp>,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 impl Volume {
@@ -330,36 +337,42 @@ impl Group {
     }
 }
 
-/// A snapshot of a volume.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Snapshot {
-    pub id: String,
-    pub volume: String,
-    pub project: String,
-    pub user: String,
-    pub name: Option<String>,
-    pub description: Option<String>,
-    /// GiB.
-    pub size: u64,
-    #[serde(rename = "kind")]
-    pub volume_type_id: String,
-    pub status: CopyStatus,
-    pub since: Timestamp,
-    pub why: Option<String>,
-    /// It is made or removed now (`status` says which), not only called so by an administrator.
-    pub is_busy: bool,
-    pub metadata: Metadata,
-    pub progress: String,
-    /// While one that was made in Ceph is taken in: its name there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub found_as: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group_snapshot: Option<String>,
-    /// Once a transfer has left it behind. From format level 5 on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub former_boot: Option<BootSettings>,
-    pub created: Timestamp,
-    pub updated: Option<Timestamp>,
+owned! {
+    /// A snapshot of a volume.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Snapshot {
+        pub id: String,
+        pub volume: String,
+        pub project: String,
+        pub user: String,
+        pub name: Option<String>,
+        pub description: Option<String>,
+        /// GiB.
+        pub size: u64,
+        #[serde(rename = "kind")]
+        pub volume_type_id: String,
+        pub status: CopyStatus,
+        pub since: Timestamp,
+        pub why: Option<String>,
+        /// It is made or removed now (`status` says which), not only called so by an administrator.
+        pub is_busy: bool,
+        pub metadata: Metadata,
+        pub progress: String,
+        /// While one that was made in Ceph is taken in: its name there.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub found_as: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub group_snapshot: Option<String>,
+        /// Once a transfer has left it behind. From format level 5 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub former_boot: Option<BootSettings>,
+        pub created: Timestamp,
+        pub updated: Option<Timestamp>,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 /// How a server boots from a volume.
@@ -375,38 +388,44 @@ impl BootSettings {
     }
 }
 
-/// A backup of a volume.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Backup {
-    pub id: String,
-    pub volume: String,
-    pub project: String,
-    pub user: String,
-    pub name: Option<String>,
-    pub description: Option<String>,
-    /// GiB.
-    pub size: u64,
-    pub status: CopyStatus,
-    pub since: Timestamp,
-    pub why: Option<String>,
-    pub is_busy: bool,
-    /// The backup that it has only the differences to.
-    pub parent: Option<String>,
-    /// The volume's snapshot that was backed up, instead of its present state.
-    pub snapshot: Option<String>,
-    /// The image in the pool of backups: one for a full backup and all that follow it.
-    pub base: String,
-    /// Its own snapshot of that image.
-    pub mark: String,
-    pub metadata: Metadata,
-    /// Kept beside a backup by Cinder's driver, as JSON: the volume as it was.
-    pub meta: String,
-    /// Of the volume, for one that is made of this.
-    pub image_metadata: Metadata,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encryption: Option<BackupEncryption>,
-    pub created: Timestamp,
-    pub updated: Option<Timestamp>,
+owned! {
+    /// A backup of a volume.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Backup {
+        pub id: String,
+        pub volume: String,
+        pub project: String,
+        pub user: String,
+        pub name: Option<String>,
+        pub description: Option<String>,
+        /// GiB.
+        pub size: u64,
+        pub status: CopyStatus,
+        pub since: Timestamp,
+        pub why: Option<String>,
+        pub is_busy: bool,
+        /// The backup that it has only the differences to.
+        pub parent: Option<String>,
+        /// The volume's snapshot that was backed up, instead of its present state.
+        pub snapshot: Option<String>,
+        /// The image in the pool of backups: one for a full backup and all that follow it.
+        pub base: String,
+        /// Its own snapshot of that image.
+        pub mark: String,
+        pub metadata: Metadata,
+        /// Kept beside a backup by Cinder's driver, as JSON: the volume as it was.
+        pub meta: String,
+        /// Of the volume, for one that is made of this.
+        pub image_metadata: Metadata,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub encryption: Option<BackupEncryption>,
+        pub created: Timestamp,
+        pub updated: Option<Timestamp>,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
 types::string_enum! {
@@ -419,36 +438,48 @@ types::string_enum! {
     }
 }
 
-/// A volume at a server or host.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Attachment {
-    pub id: String,
-    pub volume: String,
-    pub project: String,
-    pub server: Option<String>,
-    pub host: Option<String>,
-    pub device: Option<String>,
-    pub status: AttachmentStatus,
-    /// `rw` or `ro`.
-    pub mode: Option<String>,
-    pub attached: Option<Timestamp>,
-    /// The compute service made it, ours or stock's. Users end it there: the server has the disk open.
-    pub is_kept: bool,
-    pub created: Timestamp,
+owned! {
+    /// A volume at a server or host.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Attachment {
+        pub id: String,
+        pub volume: String,
+        pub project: String,
+        pub server: Option<String>,
+        pub host: Option<String>,
+        pub device: Option<String>,
+        pub status: AttachmentStatus,
+        /// `rw` or `ro`.
+        pub mode: Option<String>,
+        pub attached: Option<Timestamp>,
+        /// The compute service made it, ours or stock's. Users end it there: the server has the disk open.
+        pub is_kept: bool,
+        pub created: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.project)
+    }
 }
 
-/// A transfer of a volume to another project.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Transfer {
-    pub id: String,
-    pub volume: String,
-    pub name: Option<String>,
-    /// Whoever knows it gets the volume.
-    pub key: String,
-    pub from: String,
-    /// The volume's snapshots stay behind.
-    pub no_snapshots: bool,
-    pub created: Timestamp,
+owned! {
+    /// A transfer of a volume to another project.
+    #[derive(Serialize, Deserialize, Debug)]
+    pub struct Transfer {
+        pub id: String,
+        pub volume: String,
+        pub name: Option<String>,
+        /// Whoever knows it gets the volume.
+        pub key: String,
+        pub from: String,
+        /// The volume's snapshots stay behind.
+        pub no_snapshots: bool,
+        pub created: Timestamp,
+    }
+
+    fn target(&self) -> Target {
+        Target::project(&self.from)
+    }
 }
 
 #[derive(Serialize, Deserialize, Clone, Debug)]

@@ -1,6 +1,7 @@
 //! Statuses that follow from other records.
 
 use super::rows::{AttachmentStatus, AttachmentsBy, Backup, CopyStatus, Status, Tables, Volume};
+use crate::owned::Owned;
 use crate::timestamp::Timestamp;
 
 /// The status that a volume has by its attachments. Others, like `extending`, are not touched.
@@ -23,14 +24,14 @@ pub fn settle(all: &mut Tables, now: Timestamp, volume: &str) {
 
     let status = states.into_iter().find(|(bond, _)| has(*bond)).map_or(Status::Available, |(_, s)| s);
     if is_bound && status != v.status {
-        let v = Volume { status, updated: Some(now), ..v.clone() };
+        let v = Volume { status, updated: Some(now), ..v.for_cloud() };
         all.save(v);
     }
 }
 
 /// A volume is not read any more.
 pub fn free(all: &mut Tables, now: Timestamp, volume: &str, from: Status, why: Option<&String>) {
-    let Some(v) = all.volumes.get(volume).filter(|v| v.status == from).cloned() else { return };
+    let Some(v) = all.volumes.get(volume).filter(|v| v.status == from).map(Owned::for_cloud) else { return };
     let why = why.cloned().or(v.why.clone());
     all.save(Volume { status: Status::Available, updated: Some(now), why, ..v });
     settle(all, now, volume);
@@ -43,7 +44,7 @@ pub fn copied(all: &mut Tables, now: Timestamp, volume: &str, why: Option<&Strin
 
 /// The backup is read from now on.
 pub fn hold(all: &mut Tables, id: &str) {
-    if let Some(b) = all.backups.get(id).cloned() {
+    if let Some(b) = all.backups.get(id).map(Owned::for_cloud) {
         all.save(Backup { status: CopyStatus::Restoring, ..b });
     }
 }

@@ -17,7 +17,7 @@ pub struct Charge {
 }
 
 /// A record that counts.
-pub trait Charged: Row + Clone {
+pub trait Charged: Row {
     fn table(all: &mut Tables) -> &mut Table<Self>;
     fn charge(&self) -> Charge;
 }
@@ -128,10 +128,18 @@ impl Tables {
     }
 
     /// Removes a record.
-    pub fn drop_row<R: Charged>(&mut self, key: &str) {
-        if let Some(old) = R::table(self).get(key).map(R::charge) {
+    pub fn drop_row<R: Charged>(&mut self, row: R) {
+        let key = row.key();
+        if let Some(old) = R::table(self).get(&key).map(R::charge) {
             self.count(&old, false);
-            R::table(self).remove(key);
+            R::table(self).remove_key(&key);
+        }
+    }
+
+    /// Removes the move of a volume, if it has one.
+    pub fn drop_move(&mut self, volume: &str) {
+        if let Some(row) = self.moves.get(volume).cloned() {
+            self.drop_row(row);
         }
     }
 

@@ -6,12 +6,10 @@ pub mod progress;
 pub mod snapshots;
 pub mod types;
 
-use crate::common::{
-    ZONE, check_zone, invalid, is_admin, listable, need_admin, page, project, refusal, whole,
-};
+use crate::common::{ZONE, check_zone, invalid, listable, page, project, refusal, whole};
 use crate::quotas::check;
 use crate::volumes::{self, VolumeSpec};
-use crate::{find, move_status, volume_types};
+use crate::{find, move_status, policy as rule, volume_types};
 use cloud_api::volume::groups::{
     self as api, CreateGroup, CreateGroupFromSource, DeleteGroup, GroupCreated, GroupDetails, GroupList,
     GroupQuery, GroupResponse, ResetStatus, Summary, UpdateGroup,
@@ -23,7 +21,7 @@ use cloud_state::service::Signature;
 use cloud_state::volume::{
     Group, GroupSnapshotsBy, GroupStatus, GroupsBy, SnapshotsBy, Status, Tables, Volume, VolumesBy,
 };
-use cloud_state::{Ctx, Halt, Reply, State};
+use cloud_state::{Ctx, Halt, Owned, Reply, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
@@ -77,7 +75,7 @@ fn view(ctx: &Ctx<'_>, all: &Tables, group: &Group, query: &GroupQuery) -> api::
         source_group_id: group.source_group.clone(),
         volumes: query.list_volume.then(|| members(all, &group.id).map(|v| v.id.clone()).collect()),
         replication_status: "disabled".to_owned(),
-        project_id: is_admin(ctx).then(|| group.project.clone()),
+        project_id: rule::GROUP_GROUP_PROJECT_ATTRIBUTE.allows(ctx).then(|| group.project.clone()),
     }
 }
 
@@ -223,7 +221,7 @@ pub fn update(
     state: &mut State,
     UpdateGroup { group: body }: UpdateGroup,
 ) -> Result<Accepted, Halt> {
-    let group = find::group(ctx, state, ctx.param("group_id"))?.clone();
+    let group = find::group(ctx, state, ctx.param("group_id"))?.to_change(ctx, rule::GROUP_UPDATE)?;
     let added = volume_ids(&body.add_volumes);
     let removed = volume_ids(&body.remove_volumes);
     if body.name.is_none() && body.description.is_none() && added.is_empty() && removed.is_empty() {
@@ -235,7 +233,7 @@ pub fn update(
 
     let updated = Some(ctx.now.into());
     for id in added {
-        let v = find::volume(ctx, state, id)?.clone();
+        let v = find::volume(ctx, state, id)?.to_change(ctx, rule::GROUP_UPDATE)?;
         move_status::check_idle(state, id)?;
         group.check_member(&v).map_err(refuse)?;
         if !matches!(v.status, Status::Available | Status::InUse) {
@@ -245,7 +243,7 @@ pub fn update(
     }
 
     for id in removed {
-        let v = find::volume(ctx, state, id)?.clone();
+        let v = find::volume(ctx, state, id)?.to_change(ctx, rule::GROUP_UPDATE)?;
         if v.group.as_ref() != Some(&group.id) {
             return Err(refuse(format!("Volume {id} is not in group {}.", group.id)).into());
         }
@@ -263,22 +261,21 @@ fn delete(ctx: &Ctx<'_>, state: &mut State, group: Group, body: DeleteGroup) -> 
         return Err(refuse(format!("Group {} still has group snapshots.", group.id)).into());
     }
 
-    for v in members(&state.volume, &group.id).cloned().collect::<Vec<_>>() {
+    for v in members(&state.volume, &group.id).map(Owned::for_cloud).collect::<Vec<_>>() {
         if !body.delete_volumes {
             let why =
                 format!("Group {} still contains volumes. The delete-volumes flag is required.", group.id);
             return Err(refuse(why).into());
         }
-        let stays = |_| refuse(format!("Volume {} is attached, or has snapshots.", v.id));
-        volumes::begin_delete(ctx.now.into(), state, &v, false, true).map_err(stays)?;
+        let stays = refuse(format!("Volume {} is attached, or has snapshots.", v.id));
+        volumes::begin_delete(ctx.now.into(), state, v, false, true).map_err(|_| stays)?;
     }
 
     state.volume.save(Group { status: GroupStatus::Deleting, is_busy: true, ..group });
     Ok(Accepted::EMPTY)
 }
 
-fn reset_status(ctx: &Ctx<'_>, state: &mut State, group: Group, body: ResetStatus) -> Result<Accepted, Halt> {
-    need_admin(ctx, "group:reset_status")?;
+fn reset_status(_: &Ctx<'_>, state: &mut State, group: Group, body: ResetStatus) -> Result<Accepted, Halt> {
     state.volume.save(Group { status: stored(body.status), is_busy: false, ..group });
     Ok(Accepted::EMPTY)
 }
@@ -289,15 +286,19 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(no_route());
     }
 
-    let group = find::group(ctx, state, ctx.param("group_id"))?.clone();
+    let group = find::group(ctx, state, ctx.param("group_id"))?;
     let mut body = whole(ctx)?.into_iter();
     let (Some((name, arguments)), None) = (body.next(), body.next()) else {
         return Err(Fault::bad_request("The body must name one action").into());
     };
 
     match name.as_str() {
-        "delete" => Act(delete).run(ctx, state, group, (&name, arguments), refusal),
+        "delete" => {
+            let group = group.to_change(ctx, rule::GROUP_DELETE)?;
+            Act(delete).run(ctx, state, group, (&name, arguments), refusal)
+        }
         "reset_status" if ctx.is_from(20) => {
+            let group = group.to_change(ctx, rule::GROUP_RESET_STATUS)?;
             Act(reset_status).run(ctx, state, group, (&name, arguments), refusal)
         }
         "enable_replication"

@@ -1,10 +1,10 @@
 //! Ends the creation and the deletion of groups and group snapshots, when that of their parts has ended.
 
-use cloud_state::State;
 use cloud_state::volume::{
     CopyStatus, Group, GroupSnapshot, GroupSnapshotsBy, GroupStatus, GroupsBy, SnapshotsBy, Status, Tables,
     VolumesBy,
 };
+use cloud_state::{Owned, State};
 
 /// The next status of a new whole, from whether each part is busy and has failed. `None` while one is busy.
 fn outcome(mut parts: impl Iterator<Item = (bool, bool)>) -> Option<GroupStatus> {
@@ -17,7 +17,7 @@ fn follow_group(all: &mut Tables, group: Group) {
     let key = VolumesBy::Group(&group.id);
     if group.status == GroupStatus::Deleting {
         if all.volumes.totals(key).count == 0 {
-            all.drop_row::<Group>(&group.id);
+            all.drop_row(group);
         }
         return;
     }
@@ -32,7 +32,7 @@ fn follow_snapshot(all: &mut Tables, whole: GroupSnapshot) {
     let key = SnapshotsBy::GroupSnapshot(&whole.id);
     if whole.status == GroupStatus::Deleting {
         if all.snapshots.totals(key).count == 0 {
-            all.group_snapshots.remove(&whole.id);
+            all.group_snapshots.delete(whole);
         }
         return;
     }
@@ -51,9 +51,9 @@ fn forget_project(all: &mut Tables, project: &str) {
             && all.group_snapshots.totals(GroupSnapshotsBy::Group(id)).count == 0
     };
 
-    let groups = all.groups.by(GroupsBy::Project(project)).map(|group| group.id.clone());
-    for id in groups.filter(is_empty).collect::<Vec<_>>() {
-        all.drop_row::<Group>(&id);
+    let groups = all.groups.by(GroupsBy::Project(project)).filter(|group| is_empty(&group.id));
+    for group in groups.map(Owned::for_cloud).collect::<Vec<_>>() {
+        all.drop_row(group);
     }
 }
 
@@ -66,11 +66,11 @@ pub fn follow_groups(state: &mut State) {
         return;
     }
 
-    for group in all.groups.by(GroupsBy::Busy).cloned().collect::<Vec<_>>() {
+    for group in all.groups.by(GroupsBy::Busy).map(Owned::for_cloud).collect::<Vec<_>>() {
         follow_group(all, group);
     }
 
-    for snapshot in all.group_snapshots.by(GroupSnapshotsBy::Busy).cloned().collect::<Vec<_>>() {
+    for snapshot in all.group_snapshots.by(GroupSnapshotsBy::Busy).map(Owned::for_cloud).collect::<Vec<_>>() {
         follow_snapshot(all, snapshot);
     }
 }

@@ -1,7 +1,7 @@
 //! Snapshots of groups (from 3.14 on). As with Cinder's RBD driver, each volume's is taken at its own moment.
 
-use crate::common::{is_admin, listable, need_admin, page};
-use crate::{find, snapshots};
+use crate::common::{listable, page};
+use crate::{find, policy as rule, snapshots};
 use cloud_api::volume::groups::{
     self as api, CreateGroupSnapshot, GroupSnapshotAction, GroupSnapshotCreated, GroupSnapshotDetails,
     GroupSnapshotList, GroupSnapshotResponse, NewGroupSnapshotSummary, Summary,
@@ -9,7 +9,7 @@ use cloud_api::volume::groups::{
 use cloud_api::{Accepted, Success};
 use cloud_state::list::Candidates;
 use cloud_state::volume::{GroupSnapshot, GroupSnapshotsBy, GroupStatus, Snapshot, SnapshotsBy};
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use http_core::Fault;
 
 fn summary(s: &GroupSnapshot) -> Summary {
@@ -24,7 +24,7 @@ fn view(ctx: &Ctx<'_>, s: &GroupSnapshot) -> api::GroupSnapshot {
         status: super::shown(s.status),
         created_at: s.created.utime(),
         description: s.description.clone(),
-        project_id: is_admin(ctx).then(|| s.project.clone()),
+        project_id: rule::GROUP_GROUP_SNAPSHOT_PROJECT_ATTRIBUTE.allows(ctx).then(|| s.project.clone()),
     }
 }
 
@@ -76,18 +76,19 @@ pub fn create(
         created: ctx.now.into(),
     };
 
-    let volumes: Vec<_> = super::members(&state.volume, &group.id).cloned().collect();
+    let volumes: Vec<_> = super::members(&state.volume, &group.id).map(|v| v.id.clone()).collect();
     if volumes.is_empty() {
         return Err(super::refuse("The group is empty. No group snapshot will be created.").into());
     }
 
-    for v in volumes {
-        snapshots::check_volume(state, &v, true)?;
+    for id in volumes {
+        let v = find::volume(ctx, state, &id)?;
+        snapshots::check_volume(state, v, true)?;
         let part = Snapshot {
             name: whole.name.clone(),
             description: whole.description.clone(),
             group_snapshot: Some(whole.id.clone()),
-            ..snapshots::new(ctx, &v)
+            ..snapshots::new(ctx, v)
         };
         snapshots::add(state, part)?;
     }
@@ -100,8 +101,13 @@ pub fn create(
 
 /// `DELETE .../group_snapshots/{group_snapshot_id}`, with its snapshots.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
-    let whole = named(ctx, state)?.clone();
-    for part in state.volume.snapshots.by(SnapshotsBy::GroupSnapshot(&whole.id)).cloned().collect::<Vec<_>>()
+    let whole = named(ctx, state)?.to_change(ctx, rule::GROUP_DELETE_GROUP_SNAPSHOT)?;
+    for part in state
+        .volume
+        .snapshots
+        .by(SnapshotsBy::GroupSnapshot(&whole.id))
+        .map(Owned::for_cloud)
+        .collect::<Vec<_>>()
     {
         snapshots::begin_delete(ctx, state, part, true)?;
     }
@@ -111,8 +117,8 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
 
 /// `POST .../group_snapshots/{group_snapshot_id}/action`.
 pub fn reset_status(ctx: &Ctx<'_>, state: &mut State, body: GroupSnapshotAction) -> Result<Accepted, Halt> {
-    need_admin(ctx, "group:reset_group_snapshot_status")?;
-    let whole = named(ctx, state)?.clone();
+    rule::GROUP_RESET_GROUP_SNAPSHOT_STATUS.check(ctx)?;
+    let whole = named(ctx, state)?.to_change(ctx, rule::GROUP_RESET_GROUP_SNAPSHOT_STATUS)?;
     let status = super::stored(body.reset_status.status);
     state.volume.group_snapshots.put(GroupSnapshot { status, is_busy: false, ..whole });
     Ok(Accepted::EMPTY)

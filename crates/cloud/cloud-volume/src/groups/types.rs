@@ -1,6 +1,7 @@
 //! Types of groups, and their specs (from 3.11 on).
 
-use crate::common::{invalid, is_admin, lost, need_admin, page};
+use crate::common::{invalid, lost, page};
+use crate::policy as rule;
 use crate::scheduler::satisfies;
 use cloud_api::volume::groups::{
     self as api, AddGroupSpecs, CreateGroupType, GroupSpecs, GroupTypeList, GroupTypeResponse, SetGroupSpec,
@@ -35,7 +36,7 @@ pub(super) fn check_specs(group_type: &GroupType) -> Result<(), Fault> {
 pub(super) fn named<'s>(ctx: &Ctx<'_>, state: &'s State, name: &str) -> Result<&'s GroupType, Fault> {
     let all = &state.volume.group_types;
     let found = all.get(name).or_else(|| all.by(GroupTypesBy::Name(name)).next());
-    found.filter(|t| t.is_public || is_admin(ctx)).ok_or_else(|| lost("Group type", name))
+    found.filter(|t| t.is_public || ctx.caller().is_admin()).ok_or_else(|| lost("Group type", name))
 }
 
 pub(super) fn of_group<'s>(state: &'s State, group: &Group) -> Result<&'s GroupType, Fault> {
@@ -44,7 +45,7 @@ pub(super) fn of_group<'s>(state: &'s State, group: &Group) -> Result<&'s GroupT
 
 /// The path's type, for an administrator.
 fn managed(ctx: &Ctx<'_>, state: &State) -> Result<GroupType, Fault> {
-    need_admin(ctx, "group:group_types_manage")?;
+    rule::GROUP_GROUP_TYPES_MANAGE.check(ctx)?;
     named(ctx, state, ctx.param("group_type_id")).cloned()
 }
 
@@ -54,7 +55,7 @@ fn view(ctx: &Ctx<'_>, t: &GroupType) -> api::GroupType {
         name: t.name.clone(),
         description: t.description.clone(),
         is_public: t.is_public,
-        group_specs: is_admin(ctx).then(|| t.specs.clone()),
+        group_specs: rule::GROUP_ACCESS_GROUP_TYPES_SPECS.allows(ctx).then(|| t.specs.clone()),
     }
 }
 
@@ -95,7 +96,7 @@ pub fn create(
     state: &mut State,
     CreateGroupType { group_type: body }: CreateGroupType,
 ) -> Result<Accepted<GroupTypeResponse>, Halt> {
-    need_admin(ctx, "group:group_types:create")?;
+    rule::GROUP_GROUP_TYPES_CREATE.check(ctx)?;
     state.check_level(CloudLevel::V2, "group types")?;
 
     let group_type = GroupType {

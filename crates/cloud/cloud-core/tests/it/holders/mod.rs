@@ -8,8 +8,8 @@ mod site;
 mod storage;
 
 use cloud_state::compute::{Hosts, TaskState};
-use cloud_state::volume::{CopyStatus, SnapshotsBy, Status, Volume};
-use cloud_state::{Options, image};
+use cloud_state::volume::{CopyStatus, SnapshotsBy, Status};
+use cloud_state::{Options, Owned, image};
 use image_holders::{Action, Holder};
 use requests::{Promise, Script, server_action, volume_action};
 use site::{Disk, Site};
@@ -257,8 +257,8 @@ fn an_image_of_a_volume_that_an_earlier_release_has_deleted_does_not_wait_for_ev
     site.request(&format!("{upload} => $copy /os-volume_upload_image/image_id")).unwrap();
     site.stall_jobs();
 
-    let volume = site.scene.names["$disk"].clone();
-    site.scene = site.scene.with_change(|state| state.volume.drop_row::<Volume>(&volume));
+    let volume = site.scene.state().volume.volumes.get(&site.scene.names["$disk"]).unwrap().for_cloud();
+    site.scene = site.scene.with_change(|state| state.volume.drop_row(volume));
     site.resume_jobs().unwrap();
 
     assert!(site.scene.state().image.images.get(&site.scene.names["$copy"]).is_none());
