@@ -260,6 +260,25 @@ def test_an_incremental_backup_follows_a_rollback_by_librbd(site):
 
 
 @pytest.mark.long
+def test_backups_of_a_volume_and_of_its_snapshots_follow_each_other(site):
+    volume, disk = site.new_volume("first")
+    first = site.volumes.copy("snapshot", volume)
+    disk.write("second")
+    second = site.volumes.copy("snapshot", volume)
+    disk.write("third")
+
+    backups = {"first": site.volumes.copy("backup", volume, snapshot_id=first)}
+    backups["third"] = site.volumes.copy("backup", volume, incremental=True)
+    # Its parent is not the newest backup, whose bytes are in the image now.
+    backups["second"] = site.volumes.copy("backup", volume, snapshot_id=second, incremental=True)
+    disk.write("fourth")
+    backups["fourth"] = site.volumes.copy("backup", volume, incremental=True)
+
+    for word, backup in backups.items():
+        site.restore(backup).expect(word)
+
+
+@pytest.mark.long
 def test_a_backup_that_begins_again_keeps_nothing_of_its_first_attempt(site):
     volume, disk = site.new_volume("first")
     pool = site.pools["backups"]

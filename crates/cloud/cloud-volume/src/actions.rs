@@ -446,21 +446,9 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
 }
 
 fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    need_status(&v, &[Status::Available], "revert")?;
-    writers::check_settled(&v)?;
-    writers::check_holders(state, Action::RevertVolume, &v.id, &[])?;
-
     let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?;
     let newest =
         state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());
-
-    if s.volume != v.id || s.status != CopyStatus::Available {
-        return Err(Fault::bad_request(format!(
-            "Invalid snapshot: {} is no available snapshot of volume {}",
-            s.id, v.id
-        ))
-        .into());
-    }
 
     if newest.as_ref() != Some(&s.id) {
         return Err(invalid(format!("Volume {} can only be reverted to its newest snapshot", v.id)).into());
@@ -468,6 +456,13 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     if s.size != v.size {
         return Err(invalid("The volume was extended since that snapshot").into());
     }
+
+    need_status(&v, &[Status::Available], "revert").map_err(|fault| Fault::conflict(fault.message))?;
+    if s.status != CopyStatus::Available {
+        return Err(Fault::conflict(format!("Invalid snapshot: {} is {}.", s.id, s.status.word())).into());
+    }
+    writers::check_settled(&v)?;
+    writers::check_holders(state, Action::RevertVolume, &v.id, &[])?;
 
     let task = Some(Task::Revert(s.id.clone()));
     let status = Status::Reverting;

@@ -4,7 +4,7 @@ use crate::common::{
     Body, CountedPage, ZONE, body, check_zone, counted_page, invalid, links_of, listable, project, whole,
 };
 use crate::quotas::check;
-use crate::{find, policy as rule, snapshots, volumes, writers};
+use crate::{backup_metadata, find, policy as rule, snapshots, volumes, writers};
 use cloud_api::volume::backups::{
     self as api, BackupResponse, BackupSummaryResponse, BackupUpdate, NewBackup,
 };
@@ -19,6 +19,7 @@ use cloud_state::volume::{
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault, Fields};
 use serde_json::json;
+use std::cmp::Reverse;
 
 fn children<'s>(all: &'s Tables, id: &str) -> impl Iterator<Item = &'s Backup> + use<'s> {
     all.backups.by(BackupsBy::Parent(id))
@@ -47,7 +48,7 @@ fn view(ctx: &Ctx<'_>, state: &State, b: &Backup) -> api::Backup {
         is_incremental: b.parent.is_some(),
         has_dependent_backups: children(&state.volume, &b.id).next().is_some(),
         snapshot_id: b.snapshot.as_ref().map(Into::into),
-        data_timestamp: b.created.micros(),
+        data_timestamp: data_time(&state.volume, b).micros(),
         project: rule::BACKUP_BACKUP_PROJECT_ATTRIBUTE.allows(ctx).then(|| b.project.clone()),
         metadata: b.metadata.clone(),
         user_id: b.user.clone(),
@@ -79,25 +80,21 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<BackupResponse>, Hal
     Ok(Success::new(BackupResponse { backup: view(ctx, state, backup) }))
 }
 
-/// The newest backup that another one can follow. Those from before a transfer are another project's.
-fn newest<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Backup> {
-    let whole = |b: &&Backup| b.status == CopyStatus::Available && b.snapshot.is_none();
-    all.backups
-        .by(BackupsBy::Volume(&v.id))
-        .filter(whole)
-        .filter(|b| b.project == v.project)
-        .max_by_key(|b| b.created)
+/// When a backup's bytes were those of its volume, at the latest.
+fn data_time(all: &Tables, b: &Backup) -> Timestamp {
+    let snapshot = b.snapshot.as_ref().and_then(|id| all.snapshots.get(id));
+    snapshot.map_or(b.created, |s| s.created)
 }
 
-/// The facts that stock's service wants to find beside a backup.
-fn meta(v: &Volume) -> String {
-    let base =
-        json!({"id": v.id, "size": v.size, "display_name": v.name, "display_description": v.description});
-    json!({
-        "version": 2, "volume-base-metadata": base, "volume-metadata": v.metadata,
-        "volume-glance-metadata": v.image_metadata,
-    })
-    .to_string()
+/// The newest backup that one of the volume, or of its snapshot, can follow. Those from before a transfer
+/// are another project's.
+fn newest<'s>(all: &'s Tables, v: &Volume, snapshot: Option<&str>) -> Option<&'s Backup> {
+    let taken = snapshot.and_then(|id| all.snapshots.get(id)).map(|s| s.created);
+    all.backups
+        .by(BackupsBy::Volume(&v.id))
+        .filter(|b| b.status == CopyStatus::Available && b.project == v.project)
+        .filter(|b| taken.is_none_or(|taken| data_time(all, b) <= taken))
+        .max_by_key(|b| (data_time(all, b), Reverse(b.created)))
 }
 
 /// `POST /v3/{project_id}/backups`.
@@ -129,10 +126,6 @@ pub fn create(
             }
 
             snapshots::check_kept_by(&v)?;
-            if incremental {
-                return Err(Fault::absent("incremental backups of snapshots").into());
-            }
-
             Some(id)
         }
     };
@@ -156,7 +149,7 @@ pub fn create(
     let mut base = format!("volume-{}.backup.{id}", v.id);
     if incremental {
         let none = || Fault::bad_request("Invalid backup: No backups available to do an incremental backup.");
-        let before = newest(&state.volume, &v).ok_or_else(none)?;
+        let before = newest(&state.volume, &v, snapshot.as_deref()).ok_or_else(none)?;
         // After a reset of the volume's status: both would write to one image.
         if state.volume.backups.by(BackupsBy::Source(&v.id)).any(|b| b.base == before.base) {
             return Err(
@@ -184,7 +177,7 @@ pub fn create(
         snapshot,
         base,
         metadata: new.metadata?.filter(|_| ctx.is_from(43)).unwrap_or_default(),
-        meta: meta(&v),
+        meta: backup_metadata::save(&v),
         image_metadata: v.image_metadata.clone(),
         encryption: v
             .encryption
@@ -312,9 +305,13 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let v = match f.text("volume_id", 1..=255)? {
         None => {
             let name = f.text("name", 1..=255)?.map(str::to_owned);
-            let name = name.unwrap_or_else(|| format!("restore_backup_{}", b.id));
-            let spec =
-                volumes::VolumeSpec { name: Some(name), backup: Some(b.id.clone()), ..Default::default() };
+            let name = name.unwrap_or_else(|| format!("{}{}", backup_metadata::NAME_PREFIX, b.id));
+            let spec = volumes::VolumeSpec {
+                name: Some(name),
+                description: Some("auto-created_from_restore_from_backup".to_owned()),
+                backup: Some(b.id.clone()),
+                ..Default::default()
+            };
             let v = volumes::add(ctx, state, spec)?;
             if let Some(why) = v.why {
                 return Err(Fault::bad_request(why).into());

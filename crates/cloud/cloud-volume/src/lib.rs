@@ -29,6 +29,7 @@
 mod about;
 mod actions;
 mod attachments;
+mod backup_metadata;
 mod backups;
 mod common;
 mod default_types;

@@ -87,7 +87,7 @@ pub fn delete_keys(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     for key in Fields(&body).list("keys", 1000)?.unwrap_or_default() {
         let key = key.as_str().unwrap_or_default();
         if qos.specs.remove(key).is_none() {
-            return Err(Fault::bad_request(format!("QoS spec {} has no spec with key {key}.", qos.id)).into());
+            return Err(Fault::not_found(format!("QoS spec {} has no spec with key {key}.", qos.id)).into());
         }
     }
 

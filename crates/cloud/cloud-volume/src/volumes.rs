@@ -27,14 +27,14 @@ use serde_json::{Map, Value, json};
 
 const GIB: u64 = 1 << 30;
 
-/// One who has a volume, as the volume shows it.
-fn attachment_view(a: &Attachment) -> api::Attachment {
+/// One who has a volume, as the volume shows it. The names of hosts are for administrators.
+fn attachment_view(a: &Attachment, admin: bool) -> api::Attachment {
     api::Attachment {
         id: a.volume.as_str().into(),
         attachment_id: a.id.clone(),
         volume_id: a.volume.as_str().into(),
         server_id: a.server.as_ref().map(Into::into),
-        host_name: a.host.clone(),
+        host_name: a.host.clone().filter(|_| admin),
         device: a.device.clone(),
         attached_at: a.attached.map(Timestamp::micros),
     }
@@ -69,7 +69,7 @@ pub fn view(ctx: &Ctx<'_>, state: &State, v: &Volume) -> api::Volume {
         replication_status: (),
         consistencygroup_id: (),
         multiattach: v.multiattach,
-        attachments: attachments.map(attachment_view).collect(),
+        attachments: attachments.map(|a| attachment_view(a, admin)).collect(),
         migration_status: admin.then(|| move_status::migration_status(all, &v.id).map(str::to_owned)),
         group_id: v.group.clone(),
         provider_id: admin.then_some(()),
@@ -308,7 +308,6 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
         }
 
         v.image_metadata = of.image_metadata.clone();
-        v.bootable = !v.image_metadata.is_empty();
         volume_type = of.encryption.as_ref().map(|e| e.volume_type.clone());
         source_key = Some(of.encryption.as_ref().map(|e| e.key.clone()));
         v.task = Some(Task::Restore(id.clone()));

@@ -4,7 +4,7 @@
 //! a job that fails is retried, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
-use crate::{exports, half_written, identity, moves, sharing, unchecked};
+use crate::{backup_metadata, exports, half_written, identity, moves, sharing, unchecked};
 use cloud_state::compute::Imported;
 use cloud_state::feed::Changes;
 use cloud_state::holders::{self, Action};
@@ -317,11 +317,9 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
                 Task::Create(Origin::Image(_) | Origin::Packed { .. }) | Task::Reimage(_) => {
                     v.bootable = true
                 }
-                // The properties say how the content boots. As in Cinder, a backup without any changes none.
                 Task::Restore(backup) => {
-                    if let Some(backup) = all.backups.get(backup).filter(|b| !b.image_metadata.is_empty()) {
-                        v.image_metadata.clone_from(&backup.image_metadata);
-                        v.bootable = true;
+                    if let Some(backup) = all.backups.get(backup) {
+                        backup_metadata::restore(backup, &mut v);
                     }
                 }
                 _ => {}

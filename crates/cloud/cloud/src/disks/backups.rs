@@ -91,8 +91,9 @@ fn comparable_snap<R: Host>(source: &Image<R>, parent: &str) -> Option<SnapId> {
     let old = header.user_snap(parent).ok()?;
     let new = header.snap(source.snap()).ok()?;
 
-    // A clone that has shrunk loses its parent's bytes, and no object shows that.
-    (old.overlap == new.overlap).then_some(old.info.id)
+    // A clone that has shrunk loses its parent's bytes, and no object shows that. A volume's snapshot that is
+    // saved may be older than the mark.
+    (old.overlap == new.overlap && old.info.id < new.info.id).then_some(old.info.id)
 }
 
 /// Takes the volume's snapshot for a backup, unless an earlier attempt has. It gets its name only when it is
