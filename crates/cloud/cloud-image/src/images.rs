@@ -10,7 +10,7 @@ use cloud_state::image::{Image, ImagesBy, MemberStatus, PREFIX, Status, Visibili
 use cloud_state::rights::Rule;
 use cloud_state::volume::status as volume_status;
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange, Work, WorkResult, list};
-use http_core::{Answer, Cut, Fault, Fields};
+use http_core::{Answer, Cut, Fault, Fields, Paging};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -216,14 +216,16 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Images>, Halt> {
     let all = list::Candidates::Ranked(state.image.images.select([ImagesBy::All]));
     let marker = r.query("marker").and_then(|id| find(ctx, state, &id).ok());
     let max = if r.query("limit").is_some_and(|l| !l.is_empty()) { PAGE_MAX } else { PAGE };
-    let Some(Cut { items, more }) = list::page(r, &all, |i| is_listed(i) && matches(i), marker, max)? else {
+    let Some(Cut { items, .. }) = list::page(r, &all, |i| is_listed(i) && matches(i), marker, max)? else {
         let marker = r.query("marker").unwrap_or_default();
         return Err(Fault::bad_request(format!("No image found with ID {marker}")).into());
     };
 
     // (Links begin at the service's root, which clients put before them.)
     let from_root = |path: &str| path.strip_prefix(PREFIX).unwrap_or(path).to_owned();
-    let next = items.last().filter(|_| more).map(|last| from_root(&r.next_page(&last.id)));
+    // As in Glance, each full page has a next one, also the last.
+    let is_full = items.len() == Paging::of(r, max)?.limit;
+    let next = items.last().filter(|_| is_full).map(|last| from_root(&r.next_page(&last.id)));
     let query = r.query.split('&').filter(|pair| !pair.starts_with("marker=")).collect::<Vec<_>>().join("&");
     let query = if query.is_empty() { query } else { format!("?{query}") };
 

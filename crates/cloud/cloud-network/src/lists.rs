@@ -15,6 +15,10 @@ pub type Listing<R> = Result<Success<Page<R>>, Halt>;
 /// The response with one resource.
 pub type Shown<R> = Result<Success<One<R>>, Halt>;
 
+/// The lists whose marker must exist. Neutron's others begin again, so that a client gets items twice.
+const KNOWN_MARKERS: [&str; 7] =
+    ["networks", "subnets", "ports", "routers", "floatingips", "security_groups", "security_group_rules"];
+
 /// The values of a key that are not empty.
 fn values(ctx: &Ctx<'_>, key: &str) -> Vec<String> {
     ctx.request.query_all(key).into_iter().filter(|v| !v.is_empty()).collect()
@@ -162,6 +166,14 @@ pub fn of_rows<R: Resource, T>(
 ) -> Listing<R> {
     let query = Query::of::<R>(ctx, hidden, false)?;
     let marker = query.marker.as_deref().and_then(|id| Some((id, render(rows.table().get(id)?)?)));
+    if let Some(id) = query.marker.as_deref().filter(|id| !id.is_empty())
+        && marker.is_none()
+        && query.limit.is_some()
+        && KNOWN_MARKERS.contains(&R::MANY)
+    {
+        return Err(Fault::not_found(format!("The marker {id:.100} could not be found.")).into());
+    }
+
     if query.order.is_empty() {
         let rest = rows.seek(marker.map(|(id, _)| (0, id)), !query.is_reverse).filter_map(&render);
         let page = rest.filter(|item| query.filters.matches(item)).take(query.limit.unwrap_or(usize::MAX));

@@ -191,7 +191,10 @@ pub fn allocate(
     ip_requests: Option<&[IpRequest]>,
 ) -> Result<Vec<Fixed>, Fault> {
     let fits = |s: &&Subnet| s.service_types.is_empty() || s.service_types.iter().any(|t| t == to.owner);
-    let subnets: Vec<&Subnet> = all.subnets.by(SubnetsBy::Network(to.network)).filter(fits).collect();
+    let mut subnets: Vec<&Subnet> = all.subnets.by(SubnetsBy::Network(to.network)).filter(fits).collect();
+    // A network fills its oldest subnet first.
+    subnets.sort_by_key(|s| s.meta.created);
+
     let is_router = to.owner.starts_with("network:router");
     let mut ips: Vec<Fixed> = Vec::new();
     let full = || {

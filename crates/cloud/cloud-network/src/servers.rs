@@ -183,7 +183,10 @@ pub fn set_group(
     let group = groups_of(ctx, state, project, &[name.to_owned()])?.remove(0);
     let ports = of(&state.network, server).map(|port| port.to_change(ctx, rule::UPDATE_PORT));
     let ports: Vec<Port> = ports.collect::<Result<_, _>>()?;
-    if joins && (ports.is_empty() || ports.iter().any(|p| !p.security || p.ips.is_empty())) {
+    if ports.is_empty() {
+        return Err(Fault::not_found(format!("Instance {server} has no ports.")));
+    }
+    if joins && ports.iter().any(|p| !p.security || p.ips.is_empty()) {
         return Err(invalid("Security groups need ports that have port security and an address"));
     }
     if !joins && !ports.iter().any(|p| p.groups.contains(&group)) {

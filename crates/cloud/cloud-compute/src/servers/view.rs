@@ -64,7 +64,11 @@ fn admin_details(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::A
         hostname: s.hostname.clone(),
         kernel_id: String::new(),
         ramdisk_id: String::new(),
-        root_device_name: s.disks.first().filter(|_| s.host.is_some()).map(|d| format!("/dev/{}", d.target)),
+        root_device_name: s
+            .disks
+            .first()
+            .filter(|_| s.host.is_some() || s.vm_state == VmState::ShelvedOffloaded)
+            .map(|d| format!("/dev/{}", d.target)),
         user_data: (view != View::Rebuild || !ctx.is_from(57)).then(|| s.user_data.clone()),
         host_status: match s.host.as_ref().and_then(|host| state.compute.hosts.get(host)) {
             None => HostStatus::NoHost,

@@ -152,9 +152,8 @@ fn lists_are_filtered_sorted_and_paged_both_ways() {
     assert_eq!((empty.as_str(), next, page(&mut w, &back.unwrap()).0.as_str()), ("", None, "abcde"));
     assert_eq!(page(&mut w, "/v2.0/networks?name=b&name=d&sort_key=name&sort_dir=desc").0, "db");
     assert_eq!(
-        page(&mut w, &format!("{first}&marker={NOTHING}")).0,
-        "ab",
-        "a marker of nothing counts for nothing"
+        request(&mut w, &admin, "GET", &format!("{first}&marker={NOTHING}"), &Value::Null).status,
+        404
     );
 }
 
