@@ -301,7 +301,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&all);
     if volume_type.is_public {
         return Err(
-            Fault::conflict("Type access modification is not applicable to public volume type.").into()
+            Fault::bad_request("Type access modification is not applicable to public volume type.").into()
         );
     }
 
