@@ -2,13 +2,14 @@
 //! use any more.
 
 use crate::actions::tasks;
+use crate::guests::consoles;
 use crate::hosts::failure;
 use crate::migration::live_migration;
 use crate::other_services;
 use crate::snapshots::restores;
 use cloud_state::compute::{ConsolesBy, Hosts, MigrationsBy, Server, ServersBy};
 use cloud_state::table::Row;
-use cloud_state::{HostFailure, State, Timestamp};
+use cloud_state::{Options, State, Timestamp};
 use std::time::Duration;
 use types::Utime;
 
@@ -18,8 +19,9 @@ const KEPT: Duration = Duration::from_secs(35 * 86_400);
 const KEPT_MAX: usize = 20_000;
 
 /// The leader calls this every few seconds.
-pub fn housekeeping(state: &mut State, hosts: &Hosts, options: HostFailure, now: Utime) {
-    failure::check(state, hosts, options, now);
+pub fn housekeeping(state: &mut State, hosts: &Hosts, options: &Options, now: Utime) {
+    failure::check(state, hosts, options.host_failure, now);
+    consoles::withdraw_tokens(state, &options.roles, now);
 
     let now = Timestamp::from(now);
     tasks::check_timeouts(state, now);

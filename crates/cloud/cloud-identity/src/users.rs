@@ -209,6 +209,7 @@ pub fn update(
 
     if is_disabled {
         user.tokens_from = micros(ctx.now);
+        state.identity.drop_application_credentials(&user.id);
     }
 
     let can_lock =

@@ -4,7 +4,6 @@ use crate::input::forbidden;
 use cloud_state::rights::Grant::{self, Admin, InParentProject, InProject, SystemReader};
 use cloud_state::rights::{ADMIN, ANYBODY, OWNER};
 
-const READER: &[Grant] = &[Admin, SystemReader];
 /// The owner of a network may delete any port in it, and that of a security group any of its rules.
 const OWNER_OR_PARENTS: &[Grant] = &[Admin, InProject, InParentProject];
 
@@ -13,11 +12,11 @@ cloud_state::rules! {
     GET_RESOURCES = "get_resources", ANYBODY;
     GET_EXTENSION = "get_extension", ANYBODY;
     GET_AGENTS = "get_agents", ANYBODY;
-    GET_AGENT = "get_agent", READER;
+    GET_AGENT = "get_agent", &[Admin, SystemReader];
     GET_AVAILABILITY_ZONE = "get_availability_zone", ANYBODY;
     GET_SERVICE_PROVIDER = "get_service_provider", ANYBODY;
     GET_NETWORK_IP_AVAILABILITIES = "get_network_ip_availabilities", ANYBODY;
-    GET_NETWORK_IP_AVAILABILITY = "get_network_ip_availability", READER;
+    GET_NETWORK_IP_AVAILABILITY = "get_network_ip_availability", ADMIN;
     GET_PORT_BINDING = "get_port_binding", ADMIN;
     GET_NETWORK = "get_network", ANYBODY;
     CREATE_NETWORK = "create_network", OWNER;
@@ -58,8 +57,8 @@ cloud_state::rules! {
     REMOVE_ROUTER_INTERFACE = "remove_router_interface", OWNER;
     ADD_EXTRAROUTES = "add_extraroutes", OWNER;
     REMOVE_EXTRAROUTES = "remove_extraroutes", OWNER;
-    GET_QUOTAS = "get_quotas", READER;
-    GET_QUOTA = "get_quota", &[Admin, SystemReader, InProject];
+    GET_QUOTAS = "get_quotas", ADMIN;
+    GET_QUOTA = "get_quota", OWNER;
     UPDATE_QUOTA = "update_quota", ADMIN;
     DELETE_QUOTA = "delete_quota", ADMIN;
     GET_TAGS = "get_tags", ANYBODY;
@@ -89,7 +88,7 @@ cloud_state::rules! {
     GET_SUBPORTS = "get_subports", ANYBODY;
     ADD_SUBPORTS = "add_subports", OWNER;
     REMOVE_SUBPORTS = "remove_subports", OWNER;
-    GET_NETWORK_SEGMENT_RANGE = "get_network_segment_range", READER;
+    GET_NETWORK_SEGMENT_RANGE = "get_network_segment_range", ADMIN;
     CREATE_NETWORK_SEGMENT_RANGE = "create_network_segment_range", ADMIN;
     UPDATE_NETWORK_SEGMENT_RANGE = "update_network_segment_range", ADMIN;
     DELETE_NETWORK_SEGMENT_RANGE = "delete_network_segment_range", ADMIN;

@@ -5,6 +5,7 @@ use crate::quotas;
 use cloud_api::{NoContent, secret as api};
 use cloud_state::key_manager::{By, Details, Entity};
 use cloud_state::rights::Rule;
+use cloud_state::table::Table;
 use cloud_state::{Ctx, Halt, Owned, State, Timestamp, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -105,6 +106,25 @@ pub fn housekeeping(state: &mut State, now: Utime) {
     let expired = secrets.by(By::Expiration).take_while(|secret| has_expired(secret, now));
     for id in expired.map(|secret| secret.id.clone()).collect::<Vec<_>>() {
         secrets.remove_for_cloud(&id);
+    }
+}
+
+fn remove_reader<T: Details>(table: &mut Table<Entity<T>>, user: &str) {
+    for mut entity in table.by(By::Reader(user)).map(Owned::for_cloud).collect::<Vec<_>>() {
+        if let Some(acl) = &mut entity.acl {
+            acl.users.retain(|reader| reader != user);
+        }
+        table.put(entity);
+    }
+}
+
+/// Takes the users that this change deletes out of all ACLs. A directory gives its next user of that name
+/// the same id.
+pub fn follow_users(state: &mut State) {
+    let users = &state.identity.users;
+    for user in users.changed_keys().filter(|id| users.get(id).is_none()) {
+        remove_reader(&mut state.key_manager.secrets, user);
+        remove_reader(&mut state.key_manager.containers, user);
     }
 }
 

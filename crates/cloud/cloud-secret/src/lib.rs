@@ -23,7 +23,7 @@ mod routes;
 mod secrets;
 
 pub use bundles::{Purpose, bundle};
-pub use entity::{follow_projects, housekeeping};
+pub use entity::{follow_projects, follow_users, housekeeping};
 pub use payloads::takes_bytes;
 
 use cloud_state::Service;

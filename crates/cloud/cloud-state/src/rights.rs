@@ -6,10 +6,11 @@
 //! later one has made.
 
 use crate::ctx::Ctx;
-use crate::identity::{Actor, Assignment, AssignmentTarget, Caller, RolesBy, Scope, Tables};
+use crate::identity::{Actor, Assignment, AssignmentTarget, Caller, Grantor, RolesBy, Scope, Tables};
 use crate::owned::Owned;
 use http_core::Fault;
 use http_core::query::parse_bool;
+use types::Utime;
 
 pub use crate::owned::Target;
 
@@ -103,6 +104,21 @@ impl RoleOptions {
         }
 
         caller
+    }
+
+    /// True if a rule would still let the grantor of a key make this change. A record from before format
+    /// level 5 has no grantor, and its key works.
+    pub fn still_allows(
+        &self,
+        all: &Tables,
+        now: Utime,
+        grantor: Option<&Grantor>,
+        rule: Rule,
+        record: &impl Owned,
+    ) -> bool {
+        let Some(grantor) = grantor else { return true };
+        let caller = all.caller_of_grantor(grantor, now).map(|caller| self.confine(all, caller));
+        caller.is_some_and(|caller| !self.bars(&caller, true) && rule.admits(&caller, &record.target()))
     }
 
     /// True if the caller's roles do not reach for a request to a service other than identity.

@@ -8,6 +8,7 @@ use crate::quotas::{check, check_size};
 use cloud_api::volume::transfers::{self as api, AcceptTransfer, NewTransfer, TransferResponse};
 use cloud_api::{Accepted, Success};
 use cloud_route::Deferred;
+use cloud_state::identity::Grantor;
 use cloud_state::list::Candidates;
 use cloud_state::volume::{
     BootSettings, Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume,
@@ -125,6 +126,7 @@ pub fn create(
         key: key.clone(),
         from: v.project.clone(),
         no_snapshots,
+        grantor: Grantor::of(&ctx.caller().token, state.level()),
         created: ctx.now.into(),
     };
 
@@ -200,6 +202,13 @@ pub fn accept(
     if !is_open(&state.volume, &t, &v) {
         let message =
             format!("Invalid volume: Transfer {} is no longer offered: its volume was reset.", t.id);
+        return Err(Fault::bad_request(message).into());
+    }
+
+    let roles = &ctx.local.options.roles;
+    if !roles.still_allows(&state.identity, ctx.now, t.grantor.as_ref(), rule::VOLUME_CREATE_TRANSFER, &v) {
+        let message =
+            format!("Invalid volume: Transfer {} is no longer offered: its maker lost that right.", t.id);
         return Err(Fault::bad_request(message).into());
     }
 

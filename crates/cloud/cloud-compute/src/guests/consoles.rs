@@ -8,12 +8,15 @@ use cloud_api::compute::actions::{
     GetVncConsole, RemoteConsoleResponse, VncConsoleResponse,
 };
 use cloud_state::compute::{ConsoleToken, Server};
+use cloud_state::identity::Grantor;
+use cloud_state::rights::RoleOptions;
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use host_state::{Power, QuestionKind};
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
 use serde_json::json;
 use std::time::Duration;
+use types::Utime;
 
 /// Nova's `[consoleauth] token_ttl`.
 const TOKEN_TTL: Duration = Duration::from_secs(600);
@@ -66,6 +69,7 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
         host: name.clone(),
         kind: kind.clone(),
         until: Timestamp::from(ctx.now + TOKEN_TTL),
+        grantor: Grantor::of(&ctx.caller().token, state.level()),
     });
 
     state.compute.touch(&name);
@@ -74,6 +78,21 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
         false => format!("{page}/vnc_auto.html?path=%3Ftoken%3D{token}"),
     };
     Ok(Console { protocol, kind, url })
+}
+
+/// Withdraws the tokens of those who may no longer open these consoles. A host checks a token by itself, so
+/// it must hear of that.
+pub fn withdraw_tokens(state: &mut State, roles: &RoleOptions, now: Utime) {
+    let is_void = |console: &&ConsoleToken| {
+        let grantor = console.grantor.as_ref();
+        let server = state.compute.servers.get(&console.server);
+        server.is_some_and(|s| !roles.still_allows(&state.identity, now, grantor, rule::REMOTE_CONSOLES, s))
+    };
+
+    for console in state.compute.consoles.iter().filter(is_void).cloned().collect::<Vec<_>>() {
+        state.compute.consoles.remove(&console.token);
+        state.compute.touch(&console.host);
+    }
 }
 
 /// `POST /servers/{server_id}/remote-consoles`.

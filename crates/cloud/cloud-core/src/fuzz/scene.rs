@@ -165,8 +165,13 @@ impl Scene {
 
     /// Another cloud with the same resources, whose jobs begin anew.
     pub fn fork(&self) -> Scene {
+        self.fork_with(Options::default())
+    }
+
+    /// The same with these options.
+    pub fn fork_with(&self, options: Options) -> Scene {
         Scene {
-            cloud: serving(Stored::new()).with_state(self.state().clone()),
+            cloud: serving_with(Stored::new(), options).with_state(self.state().clone()),
             keys: None,
             names: self.names.clone(),
             open_jobs: Vec::new(),
@@ -255,7 +260,7 @@ impl Scene {
     }
 
     /// Makes resources. `=> name` behind a line names the id in its answer, with each of the signs.
-    fn play(&mut self, user: &str, script: &str, signs: &str) {
+    pub fn play(&mut self, user: &str, script: &str, signs: &str) {
         for line in lines(script) {
             let (line, name) = line.split_once(" => ").unwrap_or((line, ""));
             let answer = self.call(user, line);

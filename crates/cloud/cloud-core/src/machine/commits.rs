@@ -33,6 +33,7 @@ impl Cloud {
         volume::exports::follow(&mut self.next.volume);
         volume::follow_groups(&mut self.next);
         cloud_secret::follow_projects(&mut self.next);
+        cloud_secret::follow_users(&mut self.next);
         let mut batch = Batch::default();
         self.next.stage(&self.vault, &mut batch);
 

@@ -491,7 +491,7 @@ impl Cloud {
             cloud_network::external_dns::housekeeping(&mut self.next, self.local.options.designate.as_ref());
             cloud_secret::housekeeping(&mut self.next, now);
             compute::follow_cloud_conf(&mut self.next, self.local.options.cpu.as_ref());
-            compute::housekeeping(&mut self.next, &self.local.hosts, self.local.options.host_failure, now);
+            compute::housekeeping(&mut self.next, &self.local.hosts, &self.local.options, now);
         }
 
         self.changes.is_all = true;

@@ -49,6 +49,7 @@ mod read_back;
 mod releases;
 mod requests;
 mod restores;
+mod rights;
 mod routes;
 mod scoped_roles;
 mod server_requests;

@@ -147,7 +147,7 @@ fn a_silent_client_loses_its_hold_and_its_staging_images() {
     let began = state.volume.restores.get(&id).unwrap().since.utime();
     let housekeeping = |state: &mut State, seconds: u64| {
         let now = began + Duration::from_secs(seconds);
-        cloud_compute::housekeeping(state, &Hosts::default(), Options::default().host_failure, now);
+        cloud_compute::housekeeping(state, &Hosts::default(), &Options::default(), now);
     };
 
     housekeeping(&mut state, 59);
@@ -183,7 +183,7 @@ fn a_swap_goes_on_through_failures_and_a_refusal_halfway_is_an_error() {
     };
 
     finish(&mut state, JobOutcome::Failed { why: "Ceph is down".into(), again: true });
-    cloud_compute::housekeeping(&mut state, &Hosts::default(), Options::default().host_failure, now);
+    cloud_compute::housekeeping(&mut state, &Hosts::default(), &Options::default(), now);
     assert_eq!(statuses(&scene, &state), (VmState::Stopped, true, Status::Restoring));
 
     finish(&mut state, JobOutcome::Done);

@@ -416,7 +416,7 @@ impl Stepped {
     fn finish(&mut self, seconds: u64, outcome: JobOutcome) -> Option<SnapshotStage> {
         let now = server(&self.scene, &self.state).task.as_ref().unwrap().since.utime()
             + Duration::from_secs(seconds);
-        cloud_compute::housekeeping(&mut self.state, &Hosts::default(), Options::default().host_failure, now);
+        cloud_compute::housekeeping(&mut self.state, &Hosts::default(), &Options::default(), now);
 
         let mut changes = Changes::default();
         changes.is_all = true;

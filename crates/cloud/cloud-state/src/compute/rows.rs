@@ -5,6 +5,7 @@ use super::fence::{CephAddresses, Fence, Hold};
 use super::host::{Host, Leftover, Stamp};
 use super::host_fault::{HostFault, HostFaultKind};
 use super::server::{Server, ServersBy, Size};
+use crate::identity::Grantor;
 use crate::index::{Entries, IndexKey};
 use crate::owned::{Target, owned};
 use crate::table::{Migration, Row};
@@ -427,10 +428,13 @@ pub struct ConsoleToken {
     pub host: String,
     pub kind: String,
     pub until: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grantor: Option<Grantor>,
 }
 
 impl Row for ConsoleToken {
     const PREFIX: &'static str = "compute/screen/";
+    const MIGRATIONS: &'static [Migration] = &[Grantor::MIGRATION];
 
     fn key(&self) -> String {
         self.token.clone()

@@ -1,10 +1,12 @@
 //! [`Caller`]: who asks, with the roles that count now. A token only says who somebody is and what it is for;
 //! everything else is looked up each time, so a role that was taken away is gone at once.
 
+use super::grantor::Grantor;
 use super::password_rules::Authorization;
 use super::rows::{Actor, Assignment, AssignmentTarget, Project, Tables, User};
 use super::token::{Scope, Token, micros};
 use crate::state::State;
+use crate::timestamp::Timestamp;
 use http_core::{Method, path_fits};
 use std::collections::BTreeSet;
 use types::Utime;
@@ -188,6 +190,25 @@ impl Tables {
         let Some(project) = &trust.project else { return Some(BTreeSet::new()) };
         let held = self.roles_at(&trust.trustor, &AssignmentTarget::Project(project.clone()));
         trust.roles.is_subset(&held).then(|| &self.with_implied(trust.roles.clone()) & &held)
+    }
+
+    /// The caller that a grantor would be after a new login. `None` if that login would fail.
+    pub fn caller_of_grantor(&self, grantor: &Grantor, now: Utime) -> Option<Caller> {
+        let trust = grantor.trust.as_ref().and_then(|id| self.trusts.get(id));
+        let trust_expiry = trust.and_then(|trust| trust.expires).map(Timestamp::as_micros);
+
+        let Grantor { user, scope, credential, trust } = grantor.clone();
+        let token = Token {
+            user,
+            scope,
+            methods: Vec::new(),
+            issued: u64::MAX,
+            expires: trust_expiry.unwrap_or(u64::MAX),
+            audit: vec![String::new()],
+            credential,
+            trust,
+        };
+        self.caller(&token, now)
     }
 
     /// The caller that a token stands for. `None`: it does not count, for whatever reason.

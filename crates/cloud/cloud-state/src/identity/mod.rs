@@ -3,6 +3,7 @@
 mod caller;
 mod delegation;
 mod directory;
+mod grantor;
 mod limits;
 mod logins;
 mod openid;
@@ -14,6 +15,7 @@ mod token;
 pub use caller::*;
 pub use delegation::*;
 pub use directory::*;
+pub use grantor::*;
 pub use limits::*;
 pub use logins::*;
 pub use openid::*;

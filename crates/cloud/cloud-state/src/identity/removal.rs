@@ -10,12 +10,17 @@ impl Tables {
         let actor = Actor::User(id.to_owned());
         self.assignments.remove_all(|a| a.actor == actor);
         self.members.remove_all(|m| m.user == id);
-        self.credentials.remove_by_for_cloud(CredentialsBy::User(id));
-        self.access_rules.remove_by_for_cloud(AccessRulesBy::User(id));
+        self.drop_application_credentials(id);
         self.trusts.remove_by_for_cloud(TrustsBy::Trustor(id));
         self.trusts.remove_by_for_cloud(TrustsBy::Trustee(id));
         self.user_credentials.remove_by_for_cloud(UserCredentialsBy::User(id));
         self.remove_user_record(id);
+    }
+
+    /// Removes a user's application credentials, with their access rules.
+    pub fn drop_application_credentials(&mut self, user: &str) {
+        self.credentials.remove_by_for_cloud(CredentialsBy::User(user));
+        self.access_rules.remove_by_for_cloud(AccessRulesBy::User(user));
     }
 
     /// Removes a group, with its members' places in it and its roles.

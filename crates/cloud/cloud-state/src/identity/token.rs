@@ -13,6 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use hmac::{Hmac, KeyInit, Mac};
+use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use types::Utime;
 
@@ -33,7 +34,7 @@ pub const GRACE_US: u64 = 2 * 86_400 * 1_000_000;
 pub const BY_SIGNATURE: &str = "ec2credential";
 
 /// The scope that a token is for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// Nothing: its holder can learn what there is, and log in further.
     None,

@@ -5,6 +5,7 @@ use super::exports::Export;
 use super::found::is_reusable_name;
 use super::groups::{Group, GroupSnapshot, GroupStatus, GroupType};
 use super::moves::{Discard, Move, MoveResult, Swap};
+use crate::identity::Grantor;
 use crate::index::{Entries, IndexKey};
 use crate::owned::{Target, owned};
 use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
@@ -474,6 +475,8 @@ owned! {
         pub from: String,
         /// The volume's snapshots stay behind.
         pub no_snapshots: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub grantor: Option<Grantor>,
         pub created: Timestamp,
     }
 
@@ -727,6 +730,7 @@ impl IndexKey<Attachment> for AttachmentsBy<'_> {}
 
 impl Row for Transfer {
     const PREFIX: &'static str = "volume/transfer/";
+    const MIGRATIONS: &'static [Migration] = &[Grantor::MIGRATION];
 
     fn key(&self) -> String {
         self.id.clone()

@@ -245,7 +245,7 @@ fn a_deletion_that_waits_for_an_image_does_not_time_out() {
     let mut state = site.scene.state().clone();
     let deadline = state.compute.servers.get(owner).unwrap().deadline().unwrap();
     let late = deadline.utime() + Duration::from_secs(1);
-    cloud_compute::housekeeping(&mut state, &Hosts::default(), Options::default().host_failure, late);
+    cloud_compute::housekeeping(&mut state, &Hosts::default(), &Options::default(), late);
 
     assert_eq!(state.compute.servers.get(owner).unwrap().task_state(), Some(TaskState::Deleting));
 }
