@@ -68,6 +68,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/up_down", "tools cloud host", 400, 2.0),
     ("cloud/up_members", "cloud host", 25, 0.6),
     ("cloud/volume_data", "cloud host", 40, 0.8),
+    ("cloud/zed_policies", "cloud", 20, 0.8),
     ("d_bench", "osd", 35, 1.2),
     ("debian13/ceph18", "client cloud mon", 150, 1.2),
     ("debian13/demo", "tools cloud host", 400, 1.0),
