@@ -145,6 +145,22 @@ def test_an_owner_who_creates_a_bucket_again_learns_whether_it_has_what_was_aske
     refused("BucketAlreadyOwnedByYou", s3.create_bucket, Bucket=bucket)
 
 
+def test_creating_a_bucket_again_is_no_success_if_its_ownership_controls_are_not_set(s3, bucket):
+    refused("BucketAlreadyOwnedByYou", s3.create_bucket, Bucket=bucket, ObjectOwnership="BucketOwnerEnforced")
+
+    s3.put_bucket_ownership_controls(Bucket=bucket, OwnershipControls={"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]})
+    s3.create_bucket(Bucket=bucket, ObjectOwnership="BucketOwnerEnforced")
+    s3.create_bucket(Bucket=bucket)
+
+
+def test_an_absent_part_is_reported_before_a_missing_key_of_sse_c(s3, bucket):
+    key = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+    s3.put_object(Bucket=bucket, Key="secret", Body=SMALL, **key)
+
+    refused("InvalidPart", s3.get_object, Bucket=bucket, Key="secret", PartNumber=2)
+    refused("InvalidRequest", s3.get_object, Bucket=bucket, Key="secret", PartNumber=1)
+
+
 def test_a_signed_url_has_its_headers_in_the_query_as_from_the_sdk_for_javascript(s3, bucket):
     s3.put_object(Bucket=bucket, Key="small", Body=SMALL, ServerSideEncryption="AES256")
     assert b"CopyObjectResult" in put_by_signed_url(f"{bucket}/copy?x-amz-copy-source={bucket}%2Fsmall")[1]

@@ -38,11 +38,14 @@ pub fn check_name(name: &str) -> Result<()> {
 }
 
 /// Applications create their bucket at each start, and go on at `BucketAlreadyOwnedByYou`. So a request gets
-/// that only if the bucket has the ACL and the lock that it asks for.
+/// that only if the bucket has the ACL and the lock that it asks for. Success means that it has all that the
+/// request names.
 fn check_repetition(old: &Bucket, wanted: &Bucket) -> Result<()> {
     let has_grants = wanted.grants == old.grants;
     let has_lock = wanted.lock.is_some() == old.lock.is_some();
-    if has_grants && has_lock {
+    let has_ownership = wanted.ownership.is_none() || wanted.ownership == old.ownership;
+    let has_tags = wanted.tags.iter().all(|tag| old.tags.contains(tag));
+    if has_grants && has_lock && has_ownership && has_tags {
         return Ok(());
     }
 

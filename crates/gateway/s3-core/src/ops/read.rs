@@ -168,6 +168,8 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         ));
     }
 
+    // As in RADOS Gateway, an absent part is reported before a missing key.
+    let part = head.number("partNumber")?.map(|number| requested_part(&object, number)).transpose()?;
     let key = DataKey::open(version.attributes.encryption.as_ref(), &call.master, head, SSE)?;
     let response = Response::empty(200)
         .with("etag", quoted(&version.etag))
@@ -191,15 +193,14 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         .fold(describe(call, response, version), |response, (name, value)| response.set(name, value));
 
     let whole = version.attributes.checksum.as_ref();
-    let (range, checksum) = match (head.number("partNumber")?, requested_range(head, version)?) {
+    let (range, checksum) = match (part, requested_range(head, version)?) {
         (Some(_), Some(_)) => {
             return Err(Error::bad_request("A request has a range or a part's number, not both."));
         }
-        (Some(number), None) => {
+        (Some((range, checksum)), None) => {
             response =
                 response.with_some("x-amz-mp-parts-count", Some(version.parts).filter(|count| *count > 0));
-            requested_part(&object, number)
-                .map(|(range, checksum)| (Some(range).filter(|range| !range.is_empty()), checksum))?
+            (Some(range).filter(|range| !range.is_empty()), checksum)
         }
         (None, range) => (range.clone(), whole.filter(|_| range.is_none()).cloned()),
     };

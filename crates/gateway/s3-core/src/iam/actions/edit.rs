@@ -199,6 +199,7 @@ impl Edit<'_> {
         if let Some(newest) = entity.policy.versions.values().next_back() {
             view["DefaultVersionId"] = format!("v{}", entity.policy.default_version).into();
             view["AttachmentCount"] = self.attachment_count(&arn).into();
+            view["PermissionsBoundaryUsageCount"] = 0.into();
             view["IsAttachable"] = true.into();
             view["UpdateDate"] = clock::iso(newest.created).into();
         }

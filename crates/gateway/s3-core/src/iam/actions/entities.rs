@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 pub const KEYS_MAX: usize = 4;
 const TAGS_MAX: usize = 50;
-const DESCRIPTION_BYTES_MAX: usize = 1000;
+const DESCRIPTION_CHARACTERS_MAX: usize = 1000;
 const MAX_SESSION_SECONDS: RangeInclusive<u64> = 3600..=43_200;
 
 pub fn create(edit: &mut Edit<'_>) -> Result<Value> {
@@ -103,8 +103,8 @@ pub fn list_tags(edit: &mut Edit<'_>) -> Result<Value> {
 
 pub fn set_description(edit: &mut Edit<'_>) -> Result<()> {
     if let Some(text) = edit.parameters.get("Description") {
-        if text.len() > DESCRIPTION_BYTES_MAX {
-            return Err(invalid(format!("Description has up to {DESCRIPTION_BYTES_MAX} bytes.")));
+        if text.chars().count() > DESCRIPTION_CHARACTERS_MAX {
+            return Err(invalid(format!("Description has up to {DESCRIPTION_CHARACTERS_MAX} characters.")));
         }
         edit.entity_mut()?.description = text.to_owned();
     }

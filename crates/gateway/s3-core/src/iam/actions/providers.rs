@@ -23,7 +23,10 @@ pub fn create(edit: &mut Edit<'_>) -> Result<Value> {
     add_clients(edit, edit.parameters.list("ClientIDList", ""))?;
     set_thumbprints(edit)?;
     entities::tag(edit)?;
-    Ok(json!({"OpenIDConnectProviderArn": edit.arn(edit.entity()?)}))
+
+    let entity = edit.entity()?;
+    let tags = Value::from_iter(edit::tags(entity).map(|(_, tag)| tag));
+    Ok(json!({"OpenIDConnectProviderArn": edit.arn(entity), "Tags": tags}))
 }
 
 pub fn get(edit: &mut Edit<'_>) -> Result<Value> {
