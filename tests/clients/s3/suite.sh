@@ -10,7 +10,7 @@
 . "$(dirname "$0")/lib.sh"
 COMMIT=8f0ae7b
 SHARES=3 SECRET=a0secret0for0the0suite
-declare -A PASSES_MIN=([s3]=480 [sts]=16 [iam]=59 [sns]=4)
+declare -A PASSES_MIN=([s3]=608 [sts]=16 [iam]=59 [sns]=4)
 LEFT_OUT='lifecycle_expiration or lifecycle_transition or cloud_transition or cloud_restore or bucket_logging or fails_on_rgw'
 # It sleeps for 15 minutes. The tests of s3-sim let sessions expire on a simulated clock.
 TOO_SLOW=test_assume_role_creds_expiry
@@ -57,7 +57,6 @@ run_group() {
   say "$1: $(wc -l <"$out/cases") cases"
   for ((i = 0; i < $3; i++)); do
     awk "NR % $3 == $i" "$out/cases" >"$out/$i.cases"
-    # `multipart_get_part` copies over 100 GB in its own memory.
     COLUMNS=300 pytest "$i" -v --tb=line --timeout 600 "@$out/$i.cases" >"$out/$i.log" 2>&1 &
     pids+=($!)
   done

@@ -2,6 +2,10 @@
 
 import boto3
 import pytest
+from botocore.response import StreamingBody
+
+# Two cases copy the rest of 16 MiB for each chunk that they read. With botocore's 1 KiB, that is over 100 GB each.
+StreamingBody.iter_chunks.__defaults__ = (1 << 20,)
 
 
 @pytest.fixture(autouse=True)
