@@ -4,8 +4,8 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from differential.engine.calls import Call
-from differential.engine.judge import Difference, IsHarmlessExtra, judge
+from differential.engine.calls import Call, Transcript
+from differential.engine.judge import Difference, IsDenial, IsHarmlessExtra, Verdict, judge
 from differential.engine.known import Known, explain
 from differential.engine.recorded import Recording
 from differential.engine.shrink import Simpler, shrink
@@ -26,6 +26,7 @@ class Campaign:
     oracles: Mapping[str, Side] = field(default_factory=dict)
     is_harmless_extra: IsHarmlessExtra | None = None
     simpler: Simpler | None = None
+    is_denial: IsDenial | None = None
 
     sent: int = 0
     # By operation: the calls that an oracle has judged, and those of them that succeeded.
@@ -34,15 +35,20 @@ class Campaign:
     # By signature, and by entry of the list.
     unlisted: dict[str, list[Finding]] = field(default_factory=dict)
     listed: dict[Known, list[Finding]] = field(default_factory=dict)
+    # By signature: those that no entry explains, but that an oracle out of step might have shared.
+    unproved: Counter[str] = field(default_factory=Counter)
 
     def record(self, title: str, calls: Sequence[Call]) -> Recording:
         """Asks the oracles."""
         return Recording(title, list(calls), {name: play(side, calls) for name, side in self.oracles.items()})
 
+    def verdict(self, recording: Recording, ours: Transcript) -> Verdict:
+        return judge(recording.calls, ours, recording.oracles, self.is_harmless_extra, self.is_denial)
+
     def check(self, recording: Recording) -> None:
         """Asks loligo, and notes the result."""
         transcript = play(self.ours, recording.calls)
-        verdict = judge(recording.calls, transcript, recording.oracles, self.is_harmless_extra)
+        verdict = self.verdict(recording, transcript)
 
         self.sent += len(recording.calls)
         for index in verdict.compared:
@@ -51,6 +57,7 @@ class Campaign:
             self.compared[operation] += 1
             self.succeeded[operation] += answer is not None and answer.is_success
 
+        self.unproved.update(found.signature for found in verdict.unproved if not explain(self.known, found))
         for difference in verdict.differences:
             finding = Finding(recording, difference)
             if entry := explain(self.known, difference):
@@ -65,7 +72,7 @@ class Campaign:
         entry = explain(self.known, first.difference)
 
         def still_differs(calls: list[Call]) -> bool:
-            verdict = judge(calls, play(self.ours, calls), self.record(signature, calls).oracles, self.is_harmless_extra)
+            verdict = self.verdict(self.record(signature, calls), play(self.ours, calls))
             last = [difference for difference in verdict.differences if difference.index == len(calls) - 1]
             return any(found.signature == signature and explain(self.known, found) == entry for found in last)
 
@@ -93,4 +100,6 @@ class Campaign:
             f"Never reached: {', '.join(missed) or 'none'}.",
             f"{len(self.listed)} of {len(self.known)} listed differences were seen, and {len(self.unlisted)} unlisted ones.",
         ]
+        if self.unproved:
+            lines.append(f"{self.unproved.total()} more differences prove nothing, because an oracle was out of step.")
         return "\n".join(lines)

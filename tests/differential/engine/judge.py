@@ -2,6 +2,8 @@
 
 Our outcome must be that of an oracle. Each fact must then have the value that one such oracle gives it, where being
 absent counts as a value. So a difference is proved only if each oracle that has the call is still in step with us.
+
+Rights are judged more strictly: if one oracle denies a call, our answer must be a denial too.
 """
 
 import re
@@ -15,6 +17,8 @@ ABSENT = "<absent>"
 
 # Whether a fact that no oracle sends may be in our answer.
 IsHarmlessExtra = Callable[[Call, str], bool]
+# Whether an answer refuses a call for lack of a right.
+IsDenial = Callable[[Call, Answer], bool]
 
 
 @dataclass(frozen=True)
@@ -27,6 +31,8 @@ class Difference:
     ours: str
     # By oracle. For a fact, only those that have our outcome.
     theirs: Mapping[str, str]
+    # Ours, also where a fact differs.
+    outcome: str = ""
 
     @property
     def signature(self) -> str:
@@ -50,10 +56,16 @@ class Verdict:
     differences: list[Difference] = field(default_factory=list)
     # The places of the calls that at least one oracle could judge.
     compared: list[int] = field(default_factory=list)
+    # What differs from all oracles, while one of them was out of step.
+    unproved: list[Difference] = field(default_factory=list)
 
 
 def judge(
-    calls: Sequence[Call], ours: Transcript, oracles: Mapping[str, Transcript], is_harmless_extra: IsHarmlessExtra | None = None
+    calls: Sequence[Call],
+    ours: Transcript,
+    oracles: Mapping[str, Transcript],
+    is_harmless_extra: IsHarmlessExtra | None = None,
+    is_denial: IsDenial | None = None,
 ) -> Verdict:
     verdict = Verdict()
     # The scopes in which each oracle's state is no longer ours.
@@ -62,6 +74,7 @@ def judge(
     for index, (call, answer) in enumerate(zip(calls, ours, strict=True)):
         assert answer is not None, f"loligo must be sent every call: {call}"
 
+        answers = {oracle: theirs for oracle, transcript in oracles.items() if (theirs := transcript[index])}
         witnesses = {}
         is_conclusive = True
         for oracle, transcript in oracles.items():
@@ -81,10 +94,17 @@ def judge(
         if not witnesses:
             continue
 
+        if is_denial and not is_denial(call, answer):
+            if denials := {oracle: theirs for oracle, theirs in witnesses.items() if is_denial(call, theirs)}:
+                witnesses = denials
+                is_conclusive = True
+
         differences = list(_compare(index, call, answer, witnesses, is_harmless_extra))
         if is_conclusive or not differences:
             verdict.compared.append(index)
             verdict.differences += differences
+        else:
+            verdict.unproved += _compare(index, call, answer, answers, is_harmless_extra)
 
     return verdict
 
@@ -98,7 +118,8 @@ def _compare(
 ) -> Iterator[Difference]:
     alike = {oracle: answer for oracle, answer in witnesses.items() if answer.outcome == ours.outcome}
     if not alike:
-        yield Difference(index, call, OUTCOME, ours.outcome, {oracle: answer.outcome for oracle, answer in witnesses.items()})
+        outcomes = {oracle: answer.outcome for oracle, answer in witnesses.items()}
+        yield Difference(index, call, OUTCOME, ours.outcome, outcomes, ours.outcome)
         return
 
     for fact in sorted(set(ours.facts).union(*(answer.facts for answer in alike.values()))):
@@ -109,4 +130,4 @@ def _compare(
 
         is_extra = set(theirs.values()) == {ABSENT}
         if not (is_extra and is_harmless_extra and is_harmless_extra(call, fact)):
-            yield Difference(index, call, fact, value, theirs)
+            yield Difference(index, call, fact, value, theirs, ours.outcome)

@@ -9,6 +9,7 @@ The list is a TOML file. Each pattern is a regular expression that must match a 
     caller = "owner"                # optional
     traits = ["Range=backwards"]    # optional: each must match a trait of the call
     fact = "outcome"                # the default
+    outcome = "2.*"                 # optional: our outcome, where a fact differs
     ours = "200"
     theirs = "416 InvalidRange"     # must match at each oracle that was compared
 """
@@ -33,10 +34,12 @@ class Known:
     fact: str = OUTCOME
     caller: str = ".*"
     traits: tuple[str, ...] = ()
+    outcome: str = ".*"
 
     def covers(self, difference: Difference) -> bool:
         call = difference.call
         pairs = [(self.operation, call.operation), (self.fact, difference.fact), (self.caller, call.caller)]
+        pairs.append((self.outcome, difference.outcome))
         pairs += [(self.ours, difference.ours), *((self.theirs, value) for value in difference.theirs.values())]
         if not all(re.fullmatch(pattern, text, re.DOTALL) for pattern, text in pairs):
             return False

@@ -10,7 +10,12 @@ Simpler = Callable[[Call], Iterable[Call]]
 
 def shrink(calls: Sequence[Call], still_differs: Callable[[list[Call]], bool], simpler: Simpler | None = None) -> list[Call]:
     """The last call shows the difference, and stays."""
-    kept = _drop_calls(list(calls), still_differs)
+    # Calls that only read are most of a sequence, and seldom needed. The first may set the scene.
+    kept = [call for index, call in enumerate(calls) if call.changes or call.result or index in (0, len(calls) - 1)]
+    if len(kept) == len(calls) or not still_differs(kept):
+        kept = list(calls)
+
+    kept = _drop_calls(kept, still_differs)
     if simpler is None:
         return kept
 

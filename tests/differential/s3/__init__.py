@@ -4,9 +4,9 @@
 |---|---|
 | `wire`, `answers` | signatures and a small HTTP client; responses as facts |
 | `stores`, `servers` | loligo, radosgw and MinIO as sides, and their processes |
-| `iam_model` | the oracle for IAM, which follows AWS's documentation |
+| `iam_model`, `iam_shapes`, `s3_model` | the oracles for what neither program has, by botocore's models |
 | `script`, `inputs` | how calls are written down, and the parameters and headers that are drawn |
-| `objects`, `versions`, `uploads`, `buckets`, `access`, `swift`, `iam` | the themes, of which each sequence has one |
-| `policies` | the grammar of policies |
+| `objects`, `versions`, `uploads`, `buckets`, `access`, `ownership`, `swift`, `iam` | the themes. A sequence has one |
+| `policies`, `dialects` | the grammar of policies, and their wording for each oracle |
 | `themes` | the sequence of a seed |
 """

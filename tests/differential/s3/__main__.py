@@ -1,7 +1,7 @@
-"""Starts the three stores, compares the sequences of LOLIGO_SEEDS, and shrinks each difference that is not listed.
+"""Starts the stores, compares the sequences of LOLIGO_SEEDS, and shrinks each difference that is not listed.
 
 With LOLIGO_RECORD=1 those shrunk sequences join the recorded ones, and so does one for each entry of the list that
-has none yet.
+has none yet. The oracles then also answer the recorded sequences anew.
 """
 
 import os
@@ -13,11 +13,13 @@ from pathlib import Path
 from differential.engine import recorded
 from differential.engine.campaign import Campaign
 from differential.s3 import servers, themes
-from differential.s3.iam_model import IamModel
 from harness.built import ROOT, seeds
 
 # The first few are enough to mend, and each takes seconds.
 SHRUNK_MAX = 20
+# A whole run has so many sequences, and must compare so many calls.
+SEQUENCES = 560
+COMPARED_MIN = 50_000
 
 
 def our_operations() -> set[str]:
@@ -29,7 +31,7 @@ def our_operations() -> set[str]:
 
 
 def record(campaign: Campaign, shrunk: list[recorded.Recording]) -> None:
-    recordings = recorded.load(themes.RECORDED)
+    recordings = [campaign.record(old.title, old.calls) for old in recorded.load(themes.RECORDED)]
     replay = themes.campaign(campaign.ours, {})
     for recording in recordings:
         replay.check(recording)
@@ -39,16 +41,20 @@ def record(campaign: Campaign, shrunk: list[recorded.Recording]) -> None:
 
 
 def main() -> int:
+    wanted = seeds(range(SEQUENCES))
     with (
         tempfile.TemporaryDirectory(prefix="test.", dir="/tmp") as folder,
         servers.loligo() as ours,
-        servers.radosgw(Path(folder)) as radosgw,
-        servers.minio(Path(folder)) as minio,
+        servers.oracles(Path(folder)) as oracles,
     ):
-        campaign = themes.campaign(ours, {"radosgw": radosgw, "minio": minio, "aws": IamModel()})
-        for seed in seeds(range(20 * len(themes.ROTATION))):
+        campaign = themes.campaign(ours, oracles)
+        for seed in wanted:
             campaign.check(campaign.record(*themes.sequence(seed)))
-        print(campaign.summary(our_operations()), campaign.faults(), sep="\n", flush=True)
+
+        # It only makes a sequence's users.
+        campaign.sent -= campaign.compared.pop("Begin")
+        del campaign.succeeded["Begin"]
+        print(campaign.summary(our_operations()), *campaign.unproved, campaign.faults(), sep="\n", flush=True)
 
         shrunk = [campaign.shrink(findings) for findings in list(campaign.unlisted.values())[:SHRUNK_MAX]]
         for recording in shrunk:
@@ -56,6 +62,9 @@ def main() -> int:
         if "LOLIGO_RECORD" in os.environ:
             record(campaign, shrunk)
 
+    if len(wanted) >= SEQUENCES and campaign.compared.total() < COMPARED_MIN:
+        print(f"Fewer than {COMPARED_MIN} calls were compared.")
+        return 1
     return 1 if campaign.unlisted else 0
 
 

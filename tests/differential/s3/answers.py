@@ -6,12 +6,8 @@ from typing import Any
 from urllib.parse import unquote, unquote_plus
 from xml.etree import ElementTree
 
-from differential.engine.calls import Answer, Call, Names
-from differential.s3.wire import (
-    Response,
-    sha256,
-    xml_facts,
-)
+from differential.engine.calls import TIME, Answer, Call, Names
+from differential.s3.wire import Response, sha256, xml_facts
 
 HEADERS = re.compile(
     "etag|last-modified|expires|cache-control|content-(range|disposition|encoding|language)|access-control-.*"
@@ -23,10 +19,15 @@ SWIFT_HEADERS = re.compile(
 )
 # Each store has its own words and hosts.
 IGNORED = re.compile(".*/(Message|RequestId|HostId|DisplayName|Location)")
+# IAM promises no order within these.
 UNORDERED = re.compile("/(AccessKeyMetadata|AttachedPolicies|Versions|ClientIDList|Groups)/member.*")
+# Only their presence can be compared, unless an earlier call has named them.
+OPAQUE = re.compile(
+    ".*(version-id|VersionId|UploadId|IdMarker|Token|AccessKeyId|SecretAccessKey|(User|Group|Role|Policy)Id|PackedPolicySize)"
+)
 RESULTS = {
     "id": ("x-amz-version-id", "/UploadId"),
-    "next": ("/NextContinuationToken",),
+    "next": ("/NextContinuationToken", "/NextToken"),
     "access": ("/Credentials/AccessKeyId", "/AccessKey/AccessKeyId"),
     "secret": ("/Credentials/SecretAccessKey", "/AccessKey/SecretAccessKey"),
     "token": ("/Credentials/SessionToken",),
@@ -34,6 +35,18 @@ RESULTS = {
 # radosgw's continuation token is a key. Without this mark, that key would be shown by the token's name.
 TOKEN_MARK = "token:"
 READS = ("GetObject", "HeadObject", "SwiftGetObject", "SwiftHeadObject")
+
+
+def mask(fact: str, value: str) -> str:
+    """Hides the ids and times that no two stores share."""
+    if fact == "/NextToken":
+        return "<id>"
+    if OPAQUE.fullmatch(fact) and not re.match(r"v\d+\b", value):
+        value = ", ".join(part if part == "null" or part.startswith(("@{", "<")) else "<id>" for part in value.split(", "))
+
+    # The times that calls bring are in the 2090s.
+    value = TIME.sub(lambda found: found[0][:19] if re.search(r"\b209\d\b", found[0]) else "<time>", value)
+    return ", ".join(sorted(value.split(", "))) if UNORDERED.fullmatch(fact) else value
 
 
 def content(body: bytes) -> str:
@@ -60,6 +73,36 @@ def grants(acl: bytes) -> str:
     return ", ".join(sorted(f"{permission} to {grantee}" for permission, grantee in parts))
 
 
+def query_facts(action: str, body: bytes) -> dict[str, str]:
+    """Of IAM, STS and SNS."""
+    leaves = xml_facts(body) if body else {}
+    facts = {path.removeprefix(f"/{action}Result"): text for path, text in leaves.items()}
+    for path in [path for path in facts if path.endswith("Document")]:
+        facts[path] = ", ".join(canonical_policy(unquote(text)) for text in re.split(", (?=%7B)", facts[path]))
+
+    if "/Marker" in facts:
+        facts["/NextToken"] = facts.pop("/Marker")
+    if action == "GetAccountSummary":
+        keys = facts.pop("/SummaryMap/entry/key").split(", ")
+        values = facts.pop("/SummaryMap/entry/value").split(", ")
+        facts |= {f"/SummaryMap/{key}": value for key, value in zip(keys, values, strict=True)}
+    return facts
+
+
+def separate_forms(call: Call, facts: dict[str, str]) -> None:
+    """Where stores write a value in other forms, the form becomes a fact of its own. So the value is still compared."""
+    if "Copy" in call.operation and "/ETag" in facts:
+        facts["quotes"] = str(facts["/ETag"].count('"'))
+        facts["/ETag"] = facts["/ETag"].strip('"')
+
+    for fact in [fact for fact in facts if fact.startswith("/Checksum/") and "-" in facts[fact]]:
+        facts[fact], _, facts["count of parts"] = facts[fact].partition("-")
+
+    requested = call.arguments.get("query", {}).get("versionId")
+    if requested and facts.get("x-amz-version-id") == requested:
+        facts["x-amz-version-id"] = "<requested>"
+
+
 def s3_answer(call: Call, response: Response) -> Answer:
     facts = {name: value for name, value in response.headers.items() if HEADERS.fullmatch(name)}
     is_success = response.status < 300
@@ -68,29 +111,33 @@ def s3_answer(call: Call, response: Response) -> Answer:
         facts["body"] = content(response.body)
     elif call.operation == "GetBucketPolicy" and is_success:
         facts["body"] = canonical_policy(response.body.decode())
+    elif "service" in call.arguments and is_success:
+        facts |= query_facts(call.operation, response.body)
     elif response.body.lstrip().startswith(b"<"):
         leaves = xml_facts(response.body)
         if not is_success:
             code = leaves.get("/Code") or leaves.get("/Error/Code", "")
             return Answer(f"{response.status} {code}", {name: facts[name] for name in facts if is_about_error(name)})
 
+        if call.operation == "DeleteObjects" and leaves.get("/Error/Code") == "AccessDenied" and "/Deleted/Key" not in leaves:
+            # It is a denial, and has changed nothing.
+            return Answer("403 AccessDenied for each key")
+
         if leaves.get("/EncodingType") == "url":
             # Each store escapes other characters.
             leaves = {path: unquote_plus(text) for path, text in leaves.items()}
-        if "/NextKeyMarker" in leaves:
-            leaves["/NextKeyMarker"] = leaves["/NextKeyMarker"].partition("[minio_cache:")[0]
+        for marker in leaves.keys() & {"/NextMarker", "/NextKeyMarker"}:
+            leaves[marker] = leaves[marker].partition("[minio_cache:")[0]
         if call.operation.endswith("Acl"):
             leaves = {"/Owner/ID": leaves["/Owner/ID"], "grants": grants(response.body)}
 
-        for path, text in leaves.items():
-            path = path.removeprefix(f"/{call.operation}Result")
-            is_policy = path.endswith("Document") and "service" in call.arguments
-            facts[path] = canonical_policy(unquote(text.split(", %7B")[0])) if is_policy else text
-        if "service" in call.arguments:
-            # IAM promises no order within these.
-            for path in filter(UNORDERED.fullmatch, facts):
-                facts[path] = ", ".join(sorted(facts[path].split(", ")))
-        elif call.operation == "GetBucketLocation":
+        if "/IsPublic" in leaves:
+            leaves["/IsPublic"] = leaves["/IsPublic"].lower()
+        if call.operation == "ListBuckets" and "/ContinuationToken" in leaves:
+            leaves["/NextToken"] = leaves.pop("/ContinuationToken")
+
+        facts |= leaves
+        if call.operation == "GetBucketLocation":
             facts["/"] = re.sub("<[^>]*>", "", response.body.decode()).strip()
     elif response.status >= 400:
         facts = {name: facts[name] for name in facts if is_about_error(name)}
@@ -98,6 +145,8 @@ def s3_answer(call: Call, response: Response) -> Answer:
     results = {part: facts[fact] for part, sources in RESULTS.items() for fact in sources if facts.get(fact, "null") != "null"}
     if "next" in results:
         results["next"] = TOKEN_MARK + results["next"]
+
+    separate_forms(call, facts)
 
     # ETags are drawn from the bytes, except where encryption makes them a store's own.
     if any("server-side-encryption" in name for name in facts) or "encrypted" in call.traits:

@@ -1,9 +1,11 @@
 """Themes about buckets: their life and settings, CORS, and quotas."""
 
+from fnmatch import fnmatchcase
+
 from differential.engine.calls import Call, ref
 from differential.s3 import inputs
-from differential.s3.objects import LENGTH, Objects, body_of, label, source_of
-from differential.s3.script import BOTH, MINIO, RADOSGW, Input, Script, document, header, only, parameter, signature, xml
+from differential.s3.objects import LENGTH, Objects, body_of, source_of
+from differential.s3.script import BOTH, MINIO, RADOSGW, Input, Script, document, header, label, only, parameter, signature, xml
 from differential.s3.uploads import begin_upload, completion
 from differential.s3.versions import versioning
 
@@ -79,7 +81,7 @@ def settings(script: Script) -> None:
         documents, oracles = SETTINGS[name]
         if script.chance(0.2):
             script.s3(f"Delete{name}", "one", "", only(oracles))
-            script.s3(f"Get{name}", "one", "", only(oracles))
+            script.s3(f"Get{name}", "one", "", label("after:delete"), only(oracles))
             return
 
         given = script.one(documents)
@@ -104,7 +106,7 @@ def settings(script: Script) -> None:
         script.s3("CreateBucket", "two", "", *script.inputs(usual, most=1))
         if script.chance(0.3):
             script.s3("CreateBucket", "two", "", label("again"))
-        script.s3("ListBuckets", "", "", only(RADOSGW))
+        script.s3(script.one(["ListBuckets", "ListBuckets", "HeadService"]), "", "", only(RADOSGW))
         if script.chance(0.5):
             status = script.one(["Enabled", "Suspended", "Disabled"])
             script.s3("PutBucketVersioning", "two", "", versioning(status))
@@ -119,6 +121,7 @@ def settings(script: Script) -> None:
     def notify_nobody() -> None:
         script.s3("PutBucketNotification", "one", "", document("empty", xml("NotificationConfiguration")), only(MINIO))
 
+    script.s3("GetUsage", "", "", only(RADOSGW))
     script.repeat(LENGTH, {change: 20, expire: 2, read_unset: 12, come_and_go: 2, misname: 2, notify_nobody: 1})
 
 
@@ -129,13 +132,16 @@ def cors_rule(origins: str, methods: str, *more: str) -> str:
 
 
 APP = "https://app.example.com"
+OTHER = "https://other.example.org"
 CORS = {
     "any": cors_rule("*", "GET HEAD"),
     "app": cors_rule(APP, "GET PUT POST", xml("AllowedHeader", "*"), xml("ExposeHeader", "ETag"), xml("MaxAgeSeconds", 600)),
     "wildcard": cors_rule("https://*.example.com", "GET PUT DELETE", xml("AllowedHeader", "content-type"), xml("ID", "sites")),
     "prefix": cors_rule(APP, "PUT", xml("AllowedHeader", "x-amz-*")),
-    "two": cors_rule(APP, "GET PUT", xml("AllowedHeader", "*")) + cors_rule("https://other.example.org", "GET"),
+    "two": cors_rule(APP, "GET PUT", xml("AllowedHeader", "*")) + cors_rule(OTHER, "GET"),
 }
+# The origins that each of those allows, if it allows the method.
+ORIGINS = {"any": ["*"], "app": [APP], "wildcard": ["https://*.example.com"], "prefix": [APP], "two": [APP, OTHER]}
 ODD_CORS = {"no-rules": "", "patch": cors_rule("*", "PATCH"), "two-stars": cors_rule("https://*.*.com", "GET")}
 
 
@@ -145,7 +151,9 @@ def cors(script: Script) -> None:
     it.store("a.txt", header("x-amz-acl", "public-read"))
 
     def origin() -> Input:
-        return header("origin", script.one([APP, APP, "https://other.example.org", "https://www.example.com", "null"]))
+        value = script.one([APP, APP, OTHER, "https://www.example.com", "null"])
+        patterns = [pattern for kind in ORIGINS if f"cors={kind}" in script.setting for pattern in ORIGINS[kind]]
+        return header("origin", value, "allowed" if any(fnmatchcase(value, pattern) for pattern in patterns) else "other")
 
     def configure() -> None:
         if script.chance(0.1):
@@ -194,32 +202,66 @@ def quotas(script: Script) -> None:
     script.setting = (f"quota={kind}",)
     # Whether a write fits depends on all objects.
     everything = ("one/objects/",)
-    stored: list[str] = []
+    # In blocks of 4 KiB.
+    stored: dict[str, int] = {}
 
-    def new_key() -> str:
-        stored.append(f"k{len(script.calls)}")
-        return stored[-1]
+    def fits(blocks: int) -> bool:
+        return len(stored) < 3 if kind == "max-objects" else sum(stored.values()) + blocks <= 5
+
+    def new_key(blocks: int) -> str:
+        key = f"k{len(script.calls)}"
+        if fits(blocks):
+            stored[key] = blocks
+        return key
 
     def put() -> None:
-        script.s3("PutObject", "one", new_key(), body_of("four", 1024 * script.one([1, 1, 2, 6])), reads=everything)
+        blocks = script.one([1, 1, 2, 6])
+        script.s3("PutObject", "one", new_key(blocks), body_of("four", 1024 * blocks), reads=everything)
 
     def copy() -> None:
         if stored:
-            source = source_of("one", script.one(stored))
-            script.s3("CopyObject", "one", new_key(), source, reads=everything)
+            source = script.one(stored)
+            script.s3("CopyObject", "one", new_key(stored[source]), source_of("one", source), reads=everything)
 
     def delete() -> None:
         if stored:
-            script.s3("DeleteObject", "one", stored.pop(script.random.randrange(len(stored))))
+            key = script.one(stored)
+            script.s3("DeleteObject", "one", key)
+            del stored[key]
 
     def read() -> None:
         script.s3("ListObjectsV2", "one")
 
     def upload() -> None:
-        begun = begin_upload(script, new_key())
+        script.setting += ("room=some" if fits(1) else "room=none",)
+        begun = begin_upload(script, "parts")
         script.s3("UploadPart", "one", begun.key, begun.id, parameter("partNumber", "1"), body_of("four", 1024), reads=everything)
         listed = completion("one-part", [(1, inputs.etag("four" * 1024))])
         script.s3("CompleteMultipartUpload", "one", begun.key, begun.id, listed, reads=everything)
 
     script.repeat(LENGTH // 2, {put: 10, copy: 3, delete: 7, read: 3})
     upload()
+
+
+def notifications(script: Script) -> None:
+    """No topic has an endpoint, so nothing is sent."""
+    script.begin("account")
+    script.s3("CreateBucket", "one")
+    arn = f"arn:aws:sns:default:{ref('account')}:events"
+
+    def subscribe() -> None:
+        events = script.one(["s3:ObjectCreated:*", "s3:ObjectCreated:Put", "s3:ObjectRemoved:*"])
+        rules = {"none": "", "prefix": "logs/", "suffix": ".jpg"}
+        kind = script.one(rules)
+        keys = xml("Filter/S3Key/FilterRule", xml("Name", kind), xml("Value", rules[kind])) if rules[kind] else ""
+        entry = xml("TopicConfiguration", xml("Id", "entry"), xml("Topic", arn), xml("Event", events), keys)
+        skipping = script.some([header("x-amz-skip-destination-validation", "true")], 1)
+
+        script.s3("PutBucketNotification", "one", "", document(kind, xml("NotificationConfiguration", entry)), *skipping)
+        script.s3("GetBucketNotification", "one")
+        script.s3("DeleteBucketNotification", "one", "", *script.some([parameter("notification", "entry")], 1))
+        script.s3("GetBucketNotification", "one")
+
+    script.query("sns", "CreateTopic", result="topic", Name="events")
+    script.repeat(LENGTH // 5, {subscribe: 1})
+    script.query("sns", "DeleteTopic", result="topic", TopicArn=arn)

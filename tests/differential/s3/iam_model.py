@@ -1,44 +1,42 @@
-"""An account of IAM as AWS's API reference and botocore's model describe it. Neither radosgw 16 nor MinIO has one.
+"""Accounts of IAM as the documentation in botocore's model describes them. Neither radosgw 16 nor MinIO has one.
 
-It gives each outcome, and those facts that follow from earlier calls.
+It gives whole answers, which `iam_shapes` checks. The documentation calls the deletion of an absent provider a success,
+but lists `NoSuchEntity` for it too. Ceph's s3-tests want that error, so the model gives it.
 """
 
 import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from typing import Any
 
 from differential.engine.calls import Answer, Call, Names
 from differential.engine.sides import Side
-from differential.s3.answers import canonical_policy
-from differential.s3.iam import HOLDERS, PROVIDER, identifier
+from differential.s3 import answers, iam_shapes
+from differential.s3.iam_shapes import HOLDERS, ISSUER, PROVIDER, Result, identifier
 
 ACCOUNT = "123456789012"
 KINDS = (PROVIDER, "User", "Group", "Role", "Policy")
-NAME = r"[\w+=,.@-]"
-PATTERNS = {
-    "(New)?(User|Role)Name": f"{NAME}{{1,64}}",
-    "(New)?(Group|Policy)Name": f"{NAME}{{1,128}}",
-    "(New)?Path": "/|/.+/",
-    "Description": ".{0,1000}",
-    "Status": "Active|Inactive",
-    r"Tags\.member\.1\.Key": ".{1,128}",
-}
-RANGES = {"MaxItems": range(1, 1001), "MaxSessionDuration": range(3600, 43201)}
 KEYS_MAX = 2
 VERSIONS_MAX = 5
-
-# The lists that the model fills. Only here is an element of ours a difference if the model has none.
-LISTS = re.compile(
-    r".*/(Tags/member/Key|(PolicyNames|ClientIDList)/member|AttachedPolicies/member/PolicyArn|AccessKeyMetadata/member/Status)"
-    r"|/(Users/member/UserName|Groups/member/GroupName|Roles/member/RoleName|Policies/member/PolicyName|.*List/member/Arn)"
-)
-
-Facts = dict[str, str]
+HOUR = "3600"
+ID = "<id>"
+TIME = "<time>"
+# The element of each list that is always empty: nobody has devices, certificates or profiles.
+EMPTY_LISTS = {
+    "ListSigningCertificates": "Certificates",
+    "ListInstanceProfilesForRole": "InstanceProfiles",
+    **{f"List{name}": name for name in ("SSHPublicKeys", "MFADevices", "VirtualMFADevices", "InstanceProfiles")},
+}
 
 
 class Refusal(Exception):
-    """Has the outcome. Where loligo allows more, words follow the code, so that the list can name that case alone."""
+    """`remark` follows the outcome where loligo allows more, so that the list can name that case alone."""
+
+    def __init__(self, outcome: str, remark: str = "") -> None:
+        self.outcome = outcome
+        self.remark = remark
 
 
 def no_such_entity() -> Refusal:
@@ -51,7 +49,7 @@ class Entity:
     name: str
     path: str = "/"
     # Further elements of its description.
-    elements: Facts = field(default_factory=dict)
+    elements: Result = field(default_factory=dict)
     tags: dict[str, str] = field(default_factory=dict)
     inline: dict[str, str] = field(default_factory=dict)
     attached: list["Entity"] = field(default_factory=list)
@@ -60,20 +58,14 @@ class Entity:
     keys: dict[str, str] = field(default_factory=dict)
     versions: dict[str, str] = field(default_factory=dict)
     last_version: int = 1
-    clients: list[str] = field(default_factory=list)
+    clients: set[str] = field(default_factory=set)
 
     @property
     def arn(self) -> str:
         return f"arn:aws:iam::{ACCOUNT}:{'oidc-provider' if self.kind == PROVIDER else self.kind.lower()}{self.path}{self.name}"
 
-    def facts(self, prefix: str) -> Facts:
-        own = {f"{self.kind}Name": self.name, "Path": self.path, "Arn": self.arn} | self.elements
-        return {f"{prefix}/{name}": value for name, value in own.items()}
-
-
-def listed(path: str, values: Iterable[str]) -> Facts:
-    text = ", ".join(value for value in values if value)
-    return {path: text} if text else {}
+    def tag_list(self) -> list[Result]:
+        return [{"Key": key, "Value": value} for key, value in sorted(self.tags.items())]
 
 
 def check_document(text: str, is_trust: bool) -> str:
@@ -84,12 +76,28 @@ def check_document(text: str, is_trust: bool) -> str:
 
     if any(("Principal" in statement) != is_trust for statement in statements):
         raise Refusal("400 MalformedPolicyDocument")
-    return canonical_policy(text)
+    return answers.canonical_policy(text)
+
+
+def trusts(policy: str, provider: Entity, claims: Mapping[str, str]) -> bool:
+    """For a policy of one statement, whose conditions compare claims with texts or patterns."""
+    statement = json.loads(policy)["Statement"]
+    if statement["Principal"] != {"Federated": provider.arn}:
+        return False
+
+    for operator, keys in statement.get("Condition", {}).items():
+        for key, wanted in keys.items():
+            found = claims[key.removeprefix(f"{provider.name}:")]
+            if not (fnmatchcase(found, wanted) if operator == "StringLike" else found == wanted):
+                return False
+    return True
 
 
 class IamModel(Side):
     def begin(self) -> Mapping[str, str]:
-        self.entities: list[Entity] = []
+        self.accounts: dict[str, list[Entity]] = {"owner": [], "stranger": []}
+        # The ARN of each session, by its access key.
+        self.sessions: dict[str, str] = {}
         self.made_keys = 0
         self.has_begun = False
         return {"account": ACCOUNT}
@@ -100,8 +108,11 @@ class IamModel(Side):
     def absent(self, name: str) -> str:
         return "0" * 32
 
+    def mask(self, fact: str, value: str) -> str:
+        return answers.mask(fact, value)
+
     def send(self, call: Call, names: Names) -> Answer | None:
-        if "aws" not in call.arguments["oracles"]:
+        if "iam-model" not in call.arguments["oracles"]:
             return None
         if call.operation == "Begin":
             self.has_begun = True
@@ -109,47 +120,82 @@ class IamModel(Side):
         if not self.has_begun:
             return Answer("no callers")
 
-        self.query: dict[str, str] = call.arguments["query"]
+        action = call.operation
+        self.select(call)
+        self.session = self.sessions.get(names.value(f"{call.caller}.access"))
         try:
-            self.validate()
-            facts = self.run(call.operation)
+            if not iam_shapes.is_valid(action, self.query):
+                raise Refusal("400 ValidationError")
+            facts = iam_shapes.facts_of(action, self.run(action))
         except Refusal as refusal:
-            return Answer(str(refusal))
+            iam_shapes.check_refusal(action, refusal.outcome)
+            return Answer(f"{refusal.outcome} {refusal.remark}".strip())
 
-        results = {"access": facts["/AccessKey/AccessKeyId"]} if call.result else {}
+        results = {part: facts[fact] for part, sources in answers.RESULTS.items() for fact in sources if fact in facts}
         return Answer("200", facts, results)
 
-    def validate(self) -> None:
-        for name, value in self.query.items():
-            patterns = [pattern for names, pattern in PATTERNS.items() if re.fullmatch(names, name)]
-            if not all(re.fullmatch(pattern, value) for pattern in patterns) or name in RANGES and int(value) not in RANGES[name]:
-                raise Refusal("400 ValidationError")
+    def select(self, call: Call) -> None:
+        self.query: Mapping[str, str] = call.arguments["query"]
+        self.entities = self.accounts.get(call.caller, self.accounts["owner"])
+
+    def has(self, kind: str, name: str) -> bool:
+        """`name` may be an ARN. Case does not tell two names apart."""
+        return any(name.lower() == entity.name.lower() or name == entity.arn for entity in self.all(kind))
 
     def all(self, kind: str) -> list[Entity]:
-        return sorted((entity for entity in self.entities if entity.kind == kind), key=lambda entity: entity.name)
+        return sorted((entity for entity in self.entities if entity.kind == kind), key=lambda entity: entity.name.lower())
 
     def find(self, kind: str) -> Entity:
         wanted = self.query[identifier(kind)]
         for entity in self.all(kind):
-            if wanted in (entity.name, entity.arn):
+            if wanted.lower() == entity.name.lower() or wanted == entity.arn:
                 return entity
         raise no_such_entity()
 
     def claim(self, kind: str, name: str) -> None:
-        if any(entity.name == name for entity in self.all(kind)):
+        if self.has(kind, name):
             raise Refusal("409 EntityAlreadyExists")
 
-    def page(self, path: str, values: list[str]) -> Facts:
-        limit = int(self.query.get("MaxItems", 100))
-        return listed(path, values[:limit]) | {"/IsTruncated": str(len(values) > limit).lower()}
+    def new_key(self) -> str:
+        self.made_keys += 1
+        return f"AKIA{self.made_keys:016}"
+
+    def members(self, name: str, suffix: str = "") -> list[str]:
+        """The values of a parameter that is a list."""
+        return [value for other, value in self.query.items() if re.fullmatch(rf"{name}\.member\.\d+{suffix}", other)]
+
+    def page(self, name: str, items: list[Any]) -> Result:
+        start = int(self.query.get("Marker", "0").removeprefix("marker-"))
+        end = start + int(self.query.get("MaxItems", 100))
+        marker = {"Marker": f"marker-{end}"} if end < len(items) else {}
+        return {name: items[start:end], "IsTruncated": bool(marker), **marker}
+
+    def below_prefix(self, entities: list[Entity]) -> list[Entity]:
+        return [entity for entity in entities if entity.path.startswith(self.query.get("PathPrefix", "/"))]
 
     def holders(self, policy: Entity) -> list[Entity]:
         return [entity for entity in self.entities if policy in entity.attached]
 
-    def members(self, group: Entity) -> list[Entity]:
+    def users_of(self, group: Entity) -> list[Entity]:
         return [user for user in self.all("User") if group in user.groups]
 
-    def run(self, action: str) -> Facts:
+    def summary(self, entity: Entity) -> Result:
+        """As lists show it."""
+        kind = entity.kind
+        view = {f"{kind}Name": entity.name, f"{kind}Id": ID, "Path": entity.path, "Arn": entity.arn, "CreateDate": TIME}
+        view |= entity.elements
+        if kind != "Policy":
+            return view
+
+        view.pop("Description", None)
+        counts = {"AttachmentCount": len(self.holders(entity)), "PermissionsBoundaryUsageCount": 0}
+        return view | counts | {"IsAttachable": True, "UpdateDate": TIME}
+
+    def describe(self, entity: Entity) -> Result:
+        tags = {"Tags": entity.tag_list()} if entity.tags else {}
+        return {entity.kind: self.summary(entity) | entity.elements | tags}
+
+    def run(self, action: str) -> Result:
         if found := re.fullmatch(f"(Put|Get|Delete|List|Attach|Detach|ListAttached)({'|'.join(HOLDERS)})Polic(y|ies)", action):
             return self.about_policies(found[1], self.find(found[2]))
         if found := re.fullmatch(f"(Tag|Untag|List)({'|'.join(KINDS)})(Tags)?", action):
@@ -166,80 +212,80 @@ class IamModel(Side):
             return self.about_versions(action, self.find("Policy"))
         if action.startswith("List"):
             return self.list_entities(action)
+        if action == "AssumeRoleWithWebIdentity":
+            return self.assume_role()
         return self.other(action)
 
-    def create(self, kind: str) -> Facts:
+    def create(self, kind: str) -> Result:
         query = self.query
         name = query["Url"].removeprefix("https://") if kind == PROVIDER else query[f"{kind}Name"]
         entity = Entity(kind, name, query.get("Path", "/"))
         if kind == "Role":
-            entity.elements = {"AssumeRolePolicyDocument": check_document(query["AssumeRolePolicyDocument"], True)}
+            trust = check_document(query["AssumeRolePolicyDocument"], True)
+            entity.elements = {"AssumeRolePolicyDocument": trust, "MaxSessionDuration": query.get("MaxSessionDuration", HOUR)}
         elif kind == "Policy":
             entity.versions = {"v1": check_document(query["PolicyDocument"], False)}
             entity.elements = {"DefaultVersionId": "v1"}
         self.claim(kind, name)
 
         self.entities.append(entity)
-        if "Tags.member.1.Key" in query:
-            self.about_tags("Tag", entity)
+        self.about_tags("Tag", entity)
         if kind == PROVIDER:
-            entity.clients = [query["ClientIDList.member.1"]]
-            entity.elements = {"ThumbprintList/member": query["ThumbprintList.member.1"]}
-            return {f"/{PROVIDER}Arn": entity.arn}
+            entity.clients = set(self.members("ClientIDList"))
+            entity.elements = {"ThumbprintList": self.members("ThumbprintList")}
+            return {f"{PROVIDER}Arn": entity.arn, "Tags": entity.tag_list()}
 
-        facts = entity.facts(f"/{kind}")
-        entity.elements |= {"MaxSessionDuration": "3600"} if kind == "Role" else {}
-        entity.elements |= {name: query[name] for name in ("Description", "MaxSessionDuration") if name in query}
-        return facts
+        if "Description" in query:
+            entity.elements["Description"] = query["Description"]
+        return self.describe(entity)
 
-    def get(self, entity: Entity) -> Facts:
+    def get(self, entity: Entity) -> Result:
         if entity.kind == PROVIDER:
-            facts = {"/Url": entity.name, "/ThumbprintList/member": entity.elements["ThumbprintList/member"]}
-            return facts | listed("/ClientIDList/member", entity.clients)
-
-        facts = entity.facts(f"/{entity.kind}") | listed(f"/{entity.kind}/Tags/member/Key", sorted(entity.tags))
+            view = {"Url": entity.name, "ClientIDList": list(entity.clients), "CreateDate": TIME, "Tags": entity.tag_list()}
+            return view | entity.elements
         if entity.kind == "Group":
-            facts |= listed("/Users/member/UserName", (user.name for user in self.members(entity)))
-        elif entity.kind == "Policy":
-            facts["/Policy/AttachmentCount"] = str(len(self.holders(entity)))
-        return facts
+            return self.describe(entity) | self.page("Users", [self.summary(user) for user in self.users_of(entity)])
+        return self.describe(entity)
 
-    def delete(self, entity: Entity) -> Facts:
-        is_used = self.holders(entity) or self.members(entity)
+    def delete(self, entity: Entity) -> Result:
+        is_used = self.holders(entity) or self.users_of(entity)
         if is_used or entity.inline or entity.attached or entity.groups or entity.keys:
             raise Refusal("409 DeleteConflict")
         if len(entity.versions) > 1:
-            raise Refusal("409 DeleteConflict for its versions")
+            raise Refusal("409 DeleteConflict", "for its versions")
 
         self.entities.remove(entity)
         return {}
 
-    def update(self, entity: Entity) -> Facts:
+    def update(self, entity: Entity) -> Result:
         name = self.query.get(f"New{entity.kind}Name", entity.name)
-        if name != entity.name:
+        if name.lower() != entity.name.lower():
             self.claim(entity.kind, name)
 
         entity.name = name
         entity.path = self.query.get("NewPath", entity.path)
-        entity.elements |= {name: self.query[name] for name in ("Description", "MaxSessionDuration") if name in self.query}
+        if entity.kind == "Role":
+            entity.elements["MaxSessionDuration"] = self.query.get("MaxSessionDuration", HOUR)
+        if "Description" in self.query:
+            entity.elements["Description"] = self.query["Description"]
         return {}
 
-    def about_tags(self, verb: str, entity: Entity) -> Facts:
-        if verb == "Tag":
-            entity.tags[self.query["Tags.member.1.Key"]] = self.query["Tags.member.1.Value"]
-        elif verb == "Untag":
-            entity.tags.pop(self.query["TagKeys.member.1"], None)
-        else:
-            keys = sorted(entity.tags)
-            return listed("/Tags/member/Key", keys) | listed("/Tags/member/Value", (entity.tags[key] for key in keys))
+    def about_tags(self, verb: str, entity: Entity) -> Result:
+        if verb == "List":
+            return self.page("Tags", entity.tag_list())
+
+        entity.tags |= zip(self.members("Tags", ".Key"), self.members("Tags", ".Value"), strict=True)
+        for key in self.members("TagKeys"):
+            entity.tags.pop(key, None)
         return {}
 
-    def about_policies(self, verb: str, entity: Entity) -> Facts:
+    def about_policies(self, verb: str, entity: Entity) -> Result:
         name = self.query.get("PolicyName", "")
         if verb == "List":
-            return self.page("/PolicyNames/member", sorted(entity.inline))
+            return self.page("PolicyNames", sorted(entity.inline))
         if verb == "ListAttached":
-            return listed("/AttachedPolicies/member/PolicyArn", sorted(policy.arn for policy in entity.attached))
+            attached = sorted(self.below_prefix(entity.attached), key=lambda policy: policy.arn)
+            return self.page("AttachedPolicies", [{"PolicyName": policy.name, "PolicyArn": policy.arn} for policy in attached])
 
         if verb == "Put":
             entity.inline[name] = check_document(self.query["PolicyDocument"], False)
@@ -251,21 +297,23 @@ class IamModel(Side):
         elif name not in entity.inline:
             raise no_such_entity()
         elif verb == "Get":
-            return {f"/{entity.kind}Name": entity.name, "/PolicyName": name, "/PolicyDocument": entity.inline[name]}
+            return {f"{entity.kind}Name": entity.name, "PolicyName": name, "PolicyDocument": entity.inline[name]}
         else:
             del entity.inline[name]
         return {}
 
-    def about_keys(self, action: str, user: Entity) -> Facts:
+    def about_keys(self, action: str, user: Entity) -> Result:
+        def view(access: str) -> Result:
+            return {"UserName": user.name, "AccessKeyId": access, "Status": user.keys[access], "CreateDate": TIME}
+
         if action == "ListAccessKeys":
-            return listed("/AccessKeyMetadata/member/Status", sorted(user.keys.values()))
+            return self.page("AccessKeyMetadata", [view(access) for access in user.keys])
         if action == "CreateAccessKey":
             if len(user.keys) == KEYS_MAX:
-                raise Refusal("409 LimitExceeded for a third key")
-            self.made_keys += 1
-            access = f"AKIA{self.made_keys:016}"
+                raise Refusal("409 LimitExceeded", "for a third key")
+            access = self.new_key()
             user.keys[access] = "Active"
-            return {"/AccessKey/AccessKeyId": access, "/AccessKey/UserName": user.name, "/AccessKey/Status": "Active"}
+            return {"AccessKey": view(access) | {"SecretAccessKey": access.lower()}}
 
         access = self.query["AccessKeyId"]
         if access not in user.keys:
@@ -276,70 +324,106 @@ class IamModel(Side):
             del user.keys[access]
         return {}
 
-    def about_versions(self, action: str, policy: Entity) -> Facts:
-        default = policy.elements["DefaultVersionId"]
+    def about_versions(self, action: str, policy: Entity) -> Result:
+        def view(version: str) -> Result:
+            return {"VersionId": version, "IsDefaultVersion": version == policy.elements["DefaultVersionId"], "CreateDate": TIME}
+
         if action == "ListPolicyVersions":
-            return listed("/Versions/member/VersionId", sorted(policy.versions))
+            return self.page("Versions", [view(version) for version in policy.versions])
         if action == "CreatePolicyVersion":
             document = check_document(self.query["PolicyDocument"], False)
             if len(policy.versions) == VERSIONS_MAX:
                 raise Refusal("409 LimitExceeded")
+
             policy.last_version += 1
             version = f"v{policy.last_version}"
             policy.versions[version] = document
             if self.query.get("SetAsDefault") == "true":
                 policy.elements["DefaultVersionId"] = version
-            return {
-                "/PolicyVersion/VersionId": version,
-                "/PolicyVersion/IsDefaultVersion": self.query.get("SetAsDefault", "false"),
-            }
+            return {"PolicyVersion": view(version)}
 
         version = self.query["VersionId"]
         if version not in policy.versions:
             raise no_such_entity()
         if action == "GetPolicyVersion":
-            is_default = str(version == default).lower()
-            return {"/PolicyVersion/Document": policy.versions[version], "/PolicyVersion/IsDefaultVersion": is_default}
+            return {"PolicyVersion": view(version) | {"Document": policy.versions[version]}}
 
         if action == "SetDefaultPolicyVersion":
             policy.elements["DefaultVersionId"] = version
-        elif version == default:
+        elif version == policy.elements["DefaultVersionId"]:
             raise Refusal("409 DeleteConflict")
         else:
             del policy.versions[version]
         return {}
 
-    def list_entities(self, action: str) -> Facts:
+    def list_entities(self, action: str) -> Result:
         kind = action.removeprefix("List").removesuffix("s")
         if kind in HOLDERS:
-            names = [entity.name for entity in self.all(kind) if entity.path.startswith(self.query.get("PathPrefix", "/"))]
-            return self.page(f"/{kind}s/member/{kind}Name", names)
+            return self.page(f"{kind}s", [self.summary(entity) for entity in self.below_prefix(self.all(kind))])
         if kind == PROVIDER:
-            return listed(f"/{PROVIDER}List/member/Arn", (entity.arn for entity in self.all(kind)))
+            return {f"{PROVIDER}List": [{"Arn": entity.arn} for entity in self.all(kind)]}
         if action == "ListPolicies":
-            wanted = [policy for policy in self.all("Policy") if self.holders(policy) or self.query.get("OnlyAttached") != "true"]
-            return listed("/Policies/member/PolicyName", (policy.name for policy in wanted))
+            policies = self.below_prefix(self.all("Policy"))
+            wanted = [policy for policy in policies if self.holders(policy) or self.query.get("OnlyAttached") != "true"]
+            return self.page("Policies", [self.summary(policy) for policy in wanted])
         if action == "ListGroupsForUser":
-            return listed("/Groups/member/GroupName", sorted(group.name for group in self.find("User").groups))
+            groups = self.find("User").groups
+            return self.page("Groups", [self.summary(group) for group in self.all("Group") if group in groups])
 
-        # Nobody has devices, certificates or profiles.
         for kind in HOLDERS:
             if identifier(kind) in self.query:
                 self.find(kind)
-        return {}
+        return self.page(EMPTY_LISTS[action], []) if action in EMPTY_LISTS else {}
 
-    def other(self, action: str) -> Facts:
+    def assume_role(self) -> Result:
+        """The token is given as its claims."""
+        claims = json.loads(self.query["WebIdentityToken"])
+        if claims.get("is_forged") or claims["iss"] != ISSUER:
+            raise Refusal("400 InvalidIdentityToken")
+        if "exp" in claims:
+            raise Refusal("400 ExpiredTokenException")
+        if not self.all(PROVIDER):
+            raise Refusal("400 InvalidIdentityToken", "without a provider")
+
+        # radosgw decides for a provider without client ids: it takes any audience.
+        [provider] = self.all(PROVIDER)
+        if provider.clients and claims["aud"] not in provider.clients:
+            raise Refusal("400 InvalidIdentityToken")
+
+        role = next((role for role in self.all("Role") if role.arn == self.query["RoleArn"]), None)
+        if not role or not trusts(role.elements["AssumeRolePolicyDocument"], provider, claims):
+            raise Refusal("403 AccessDenied")
+        if int(self.query.get("DurationSeconds", HOUR)) > int(role.elements["MaxSessionDuration"]):
+            raise Refusal("400 ValidationError")
+
+        access = self.new_key()
+        self.sessions[access] = f"arn:aws:sts::{ACCOUNT}:assumed-role/{role.name}/{self.query['RoleSessionName']}"
+        secrets = {"SecretAccessKey": access.lower(), "SessionToken": access[::-1]}
+        return {
+            "Credentials": {"AccessKeyId": access, "Expiration": TIME} | secrets,
+            "AssumedRoleUser": {"AssumedRoleId": ID, "Arn": self.sessions[access]},
+            "SubjectFromWebIdentityToken": claims["sub"],
+            "Provider": ISSUER,
+            "Audience": claims["aud"],
+        }
+
+    def other(self, action: str) -> Result:
         query = self.query
+        if action == "GetCallerIdentity" and self.session:
+            return {"Account": ACCOUNT, "Arn": self.session, "UserId": ID}
         if action == "GetCallerIdentity":
-            return {"/Account": ACCOUNT, "/Arn": f"arn:aws:iam::{ACCOUNT}:root"}
+            return {"Account": ACCOUNT, "Arn": f"arn:aws:iam::{ACCOUNT}:root", "UserId": ACCOUNT}
         if action == "GetAccountSummary":
-            return {}
+            counts = {f"{kind}s": len(self.all(kind)) for kind in ("User", "Group")}
+            return {"SummaryMap": counts | {"Policies": len(self.all("Policy"))}}
         if action.endswith("LoginProfile"):
             raise no_such_entity()
 
         if action == "UpdateRoleDescription":
-            self.update(self.find("Role"))
-        elif action == "UpdateAssumeRolePolicy":
+            self.find("Role").elements["Description"] = query["Description"]
+            return self.describe(self.find("Role"))
+
+        if action == "UpdateAssumeRolePolicy":
             role = self.find("Role")
             role.elements["AssumeRolePolicyDocument"] = check_document(query["PolicyDocument"], True)
         elif action.endswith("Group"):
@@ -347,9 +431,9 @@ class IamModel(Side):
             group = self.find("Group")
             user.groups = [other for other in user.groups if other is not group] + [group] * (action == "AddUserToGroup")
         elif action.endswith("Thumbprint"):
-            self.find(PROVIDER).elements["ThumbprintList/member"] = query["ThumbprintList.member.1"]
+            self.find(PROVIDER).elements["ThumbprintList"] = self.members("ThumbprintList")
+        elif action.startswith("Add"):
+            self.find(PROVIDER).clients.add(query["ClientID"])
         else:
-            provider = self.find(PROVIDER)
-            clients = set(provider.clients) - {query["ClientID"]}
-            provider.clients = sorted(clients | {query["ClientID"]} if action.startswith("Add") else clients)
+            self.find(PROVIDER).clients.discard(query["ClientID"])
         return {}

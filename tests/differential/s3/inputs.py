@@ -136,7 +136,9 @@ CHECKSUMS = {
     "CRC64NVME": lambda data: _reflected_crc(data, 0x9A6C9329AC4BC9B5, 8),
     "SHA1": lambda data: hashlib.sha1(data).digest(),
     "SHA256": lambda data: hashlib.sha256(data).digest(),
+    "SHA512": lambda data: hashlib.sha512(data).digest(),
 }
+MINIO_CHECKSUMS = [algorithm for algorithm in CHECKSUMS if algorithm != "SHA512"]
 
 
 def digest(algorithm: str, body: str) -> str:

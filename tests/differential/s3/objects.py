@@ -6,10 +6,11 @@ from xml.sax.saxutils import escape
 from differential.engine.calls import ref
 from differential.s3 import inputs
 from differential.s3.inputs import KEYS, etag
-from differential.s3.script import Input, Script, document, header, object_scope, parameter, signature, xml
+from differential.s3.script import Input, Script, document, header, label, object_scope, parameter, signature, xml
 from differential.s3.wire import content_md5
 
 LENGTH = 100
+ODD_KEYS = ["a", "a/", "a/b", "a//b", "a/../b", "/a", " a ", "_a", "__a", "a?b#c", "a\\b", "<a>&'\"", "é/\U0001f600", "k" * 1024]
 
 
 def body_of(text: str, repeat: int = 1) -> Input:
@@ -20,10 +21,6 @@ def body_of(text: str, repeat: int = 1) -> Input:
 def source_of(bucket: str, key: str, version: str = "") -> Input:
     value = f"{ref(bucket)}/{quote(key)}" + (f"?versionId={version}" if version else "")
     return header("x-amz-copy-source", value, "version" if version else "key")
-
-
-def label(trait: str) -> Input:
-    return Input(trait)
 
 
 class Objects:
@@ -62,7 +59,7 @@ class Objects:
 
         drawn = script.inputs(usual, odd, most=4)
         if drawn and drawn[0] in odd:
-            script.s3("PutObject", "one", key, body_of(body), *drawn)
+            script.s3("PutObject", "one", key, body_of(body), *drawn, *[label("absent")] * (key not in self.bodies))
             # What an odd request has left must not be taken for a fault of each later read.
             script.s3("GetObject", "one", key, label(f"after:{drawn[0].trait}"))
             self.store(key)
@@ -186,6 +183,37 @@ class Objects:
         for key in self.bodies:
             self.script.s3("GetObject", "one", key)
         self.script.s3("DeleteBucket", "one")
+
+
+def odd_keys(script: Script) -> None:
+    """MinIO keeps keys as paths, so it has none of these."""
+    it = Objects(script)
+    it.begin()
+
+    def put() -> None:
+        it.store(script.one(ODD_KEYS), *script.inputs(inputs.SIGNATURES, most=1))
+
+    def get() -> None:
+        script.s3("GetObject", "one", script.one(ODD_KEYS), *script.inputs(inputs.SIGNATURES, most=1))
+
+    def copy() -> None:
+        source, key = script.random.sample(ODD_KEYS, 2)
+        script.s3("CopyObject", "one", key, source_of("one", source), reads=(object_scope("one", source),))
+        script.s3("GetObject", "one", key)
+
+    def delete() -> None:
+        key = script.one(ODD_KEYS)
+        script.s3("DeleteObjects", "one", "", document("1-keys", xml("Delete/Object/Key", escape(key))))
+
+    def list_keys() -> None:
+        usual = [parameter("prefix", prefix) for prefix in ("a", "a/", "a//", "_", "é", " ")]
+        usual += [parameter("delimiter", delimiter) for delimiter in ("/", "/", "//", "b")]
+        usual += [parameter("marker", marker) for marker in ("a", "a/", "a/b", "_")]
+        usual += [parameter("max-keys", "2"), parameter("encoding-type", "url")]
+        script.s3("ListObjects", "one", "", *script.inputs(usual, most=3))
+
+    script.s3("PutObject", "one", "k" * 1025, body_of("body"))
+    script.repeat(LENGTH, {put: 10, get: 6, copy: 2, delete: 2, list_keys: 12})
 
 
 def plain(script: Script) -> None:

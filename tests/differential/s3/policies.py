@@ -34,10 +34,11 @@ RESOURCES = {
 CONDITIONS: list[tuple[str, str, Any, str]] = [
     *((operator, "aws:Referer", SITE, "s3:GetObject") for operator in ("StringEquals", "StringNotEquals")),
     *((f"String{no}EqualsIgnoreCase", "aws:Referer", SITE.upper(), "s3:GetObject") for no in ("", "Not")),
-    *((f"String{no}Like", "aws:Referer", ["https://*.example.com/*", "x"], "s3:GetObject") for no in ("", "Not")),
+    *((f"String{no}Like", "aws:Referer", "https://*.example.com/*", "s3:GetObject") for no in ("", "Not")),
+    ("StringLike", "aws:Referer", ["https://example.???/", "x"], "s3:GetObject"),
     ("StringEqualsIfExists", "aws:Referer", SITE, "s3:GetObject"),
     ("StringLike", "aws:UserAgent", "backup/*", "s3:GetObject"),
-    # Both oracles take an absent Referer for a present one.
+    *(("Null", "aws:Referer", flag, "s3:GetObject") for flag in ("true", "false")),
     *(("Null", "s3:x-amz-storage-class", flag, "s3:PutObject") for flag in ("true", "false")),
     *(("Bool", "aws:SecureTransport", flag, "s3:GetObject") for flag in ("true", "false")),
     *((f"{no}IpAddress", "aws:SourceIp", net, "s3:GetObject") for no in ("", "Not") for net in ("127.0.0.0/8", "192.0.2.0/24")),
@@ -79,7 +80,11 @@ def draw(script: Script, principal: dict[str, Any]) -> tuple[str, tuple[str, ...
     element = script.one(["Action", "Resource", "Condition", "Condition", "Condition"])
     if element == "Condition":
         operator, key, value, action = script.one(CONDITIONS)
-        statement = {"Action": action, "Resource": EVERYTHING[action != "s3:ListBucket"], "Condition": {operator: {key: value}}}
+        condition = {operator: {key: value}}
+        if action == "s3:GetObject" and "Like" not in operator and "Null" not in operator and script.chance(0.2):
+            # All of a statement's conditions must hold.
+            condition["StringLike"] = {"aws:UserAgent": "backup/*"}
+        statement = {"Action": action, "Resource": EVERYTHING[action != "s3:ListBucket"], "Condition": condition}
         if "RequestObjectTag" in key:
             statement["Action"] = [action, "s3:PutObjectTagging"]
         varied = f"{operator} {key}"

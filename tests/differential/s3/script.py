@@ -13,11 +13,15 @@ T = TypeVar("T")
 BOTH = ("radosgw", "minio")
 RADOSGW = ("radosgw",)
 MINIO = ("minio",)
-MODEL = ("aws",)
+MINIO_TLS = ("minio-tls",)
+IAM_MODEL = ("iam-model",)
+S3_MODEL = ("s3-model",)
 
 # Each operation's method, and the parameter that selects it.
 ROUTES = {
     "ListBuckets": "GET",
+    "HeadService": "HEAD",
+    "GetUsage": "GET usage",
     "CreateBucket": "PUT",
     "HeadBucket": "HEAD",
     "DeleteBucket": "DELETE",
@@ -68,7 +72,8 @@ SETTINGS = {
 }
 ROUTES |= {f"{verb}{name}": f"{verb.upper()} {part}" for name, part in SETTINGS.items() for verb in ("Get", "Put", "Delete")}
 # These settings bear on other calls, so their scope is below `BUCKET/rules/`, which each call uses.
-RULES = ("acl", "cors", "encryption", "object-lock", "policy", "publicAccessBlock", "versioning")
+RULES = ("acl", "cors", "encryption", "object-lock", "ownershipControls", "policy", "versioning")
+VERSIONS = {"iam": "2010-05-08", "sts": "2011-06-15", "sns": "2010-03-31"}
 
 
 def xml(path: str, *inside: object) -> str:
@@ -106,6 +111,10 @@ def document(label: str, body: str) -> Input:
 
 def signature(style: str) -> Input:
     return Input(f"signature={style}", more={"signature": style})
+
+
+def label(trait: str) -> Input:
+    return Input(trait)
 
 
 def only(oracles: tuple[str, ...]) -> Input:
@@ -198,9 +207,8 @@ class Script:
         self.add(Call(operation, caller, arguments, result, (), uses, changes, overwrites), inputs)
 
     def query(self, service: str, action: str, *inputs: Input, caller: str = "owner", result: str = "", **named: str) -> None:
-        """A call of IAM or STS that leads to the key `result`, or to a role."""
-        version = "2010-05-08" if service == "iam" else "2011-06-15"
-        arguments = {"method": "POST", "service": service, "query": {"Action": action, "Version": version, **named}}
+        """A call that leads to the key, the role or the topic `result`."""
+        arguments = {"method": "POST", "service": service, "query": {"Action": action, "Version": VERSIONS[service], **named}}
         scope = f"keys/{result}/"
         self.add(Call(action, caller, arguments, result, uses=(scope,), changes=(scope,)), inputs)
 

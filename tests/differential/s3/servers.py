@@ -1,15 +1,21 @@
-"""Starts the three stores, each with its data in a folder. They need a network of their own."""
+"""Starts the stores, each with its data in a folder. They need a network of their own."""
 
 import base64
 import contextlib
+import functools
+import json
 import os
 import secrets
+import ssl
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from differential.s3.iam import ISSUER
-from differential.s3.stores import Loligo, Minio, Radosgw
+from differential.engine.sides import Side
+from differential.s3.iam_model import IamModel
+from differential.s3.iam_shapes import ISSUER
+from differential.s3.s3_model import S3Model
+from differential.s3.stores import Loligo, Minio, MinioWithTls, Radosgw
 from differential.s3.wire import Connection, Request
 from harness.built import LOLIGO, ROOT, TARGET
 from harness.cloud import Login
@@ -47,10 +53,10 @@ rgw bucket quota ttl = 0
 """
 
 
-def wait_until_serving(server: subprocess.Popen[bytes], url: str, path: str) -> None:
+def wait_until_serving(server: subprocess.Popen[bytes], url: str, path: str, tls: ssl.SSLContext | None = None) -> None:
     def serves() -> bool:
         assert server.poll() is None, f"{server.args!r} has ended"
-        with contextlib.suppress(ConnectionError), contextlib.closing(Connection(url)) as connection:
+        with contextlib.suppress(ConnectionError), contextlib.closing(Connection(url, tls)) as connection:
             return connection.send(Request("GET", path)).status == 200
         return False
 
@@ -64,9 +70,18 @@ def loligo_side(cluster: Cluster, cloud: Login) -> Loligo:
     user = ["--uid", keys[0], "--display-name", "Tester", "--access-key", keys[0], "--secret", keys[1], "--caps", CAPS]
     run(LOLIGO, "radosgw-admin", "user", "create", *user, env={"CEPH_CONF": cluster.conf})
 
-    Signer(cluster.dir)
+    signer = Signer(cluster.dir)
     run(LOLIGO, "s3", "oidc", "allow", ISSUER, "--keys", cluster.dir / "keys.json", env={"CEPH_CONF": cluster.conf})
-    return Loligo(url, keys, cloud)
+
+    @functools.cache
+    def issue(text: str) -> str:
+        claims = json.loads(text)
+        token = signer.token(**claims)
+        if claims.get("is_forged"):
+            return f"{token.rpartition('.')[0]}.{issue('{}').rpartition('.')[2]}"
+        return token
+
+    return Loligo(url, keys, cloud, issue)
 
 
 @contextlib.contextmanager
@@ -81,8 +96,21 @@ def loligo() -> Iterator[Loligo]:
         cluster.remove()
 
 
+def certify(certificates: Path) -> ssl.SSLContext:
+    """Gives MinIO a certificate, and its client the trust in it."""
+    certificates.mkdir()
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=minio"
+    files = ["-keyout", certificates / "private.key", "-out", certificates / "public.crt"]
+    run(request, "-addext", "subjectAltName=IP:127.0.0.1", *map(str, files))
+    return ssl.create_default_context(cafile=certificates / "public.crt")
+
+
 @contextlib.contextmanager
-def minio(folder: Path) -> Iterator[Minio]:
+def minio(parent: Path, side: type[Minio] = Minio) -> Iterator[Minio]:
+    folder = parent / side.name
+    folder.mkdir()
+    tls = certify(folder / "certs") if side is MinioWithTls else None
+
     address = f"127.0.0.1:{free_port()}"
     settings = {"HOME": str(folder), "MINIO_ROOT_USER": KEYS[0], "MINIO_ROOT_PASSWORD": KEYS[1]}
     settings |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_SCANNER_SPEED": "slowest"}
@@ -90,11 +118,20 @@ def minio(folder: Path) -> Iterator[Minio]:
 
     processes = Background(folder)
     try:
-        server = processes.start("minio", MINIO, "server", "--address", address, folder / "minio", env=settings)
-        wait_until_serving(server, f"http://{address}", "/minio/health/cluster")
-        yield Minio(f"http://{address}", KEYS)
+        flags = ["--address", address, "--certs-dir", str(folder / "certs")]
+        server = processes.start("minio", MINIO, "server", *flags, folder / "data", env=settings)
+        url = f"{'https' if tls else 'http'}://{address}"
+        wait_until_serving(server, url, "/minio/health/cluster", tls)
+        yield side(url, KEYS, tls)
     finally:
         processes.stop_all()
+
+
+@contextlib.contextmanager
+def oracles(folder: Path) -> Iterator[dict[str, Side]]:
+    with radosgw(folder) as gateway, minio(folder) as plain, minio(folder, MinioWithTls) as secure:
+        programs: dict[str, Side] = {side.name: side for side in (gateway, plain, secure)}
+        yield programs | {"iam-model": IamModel(), "s3-model": S3Model()}
 
 
 @contextlib.contextmanager

@@ -14,14 +14,16 @@ The callers of Swift are the members of two projects at loligo, and subusers at 
 import hashlib
 import hmac
 import json
-import re
 import secrets
+import ssl
 import time
 from abc import abstractmethod
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 
-from differential.engine.calls import TIME, Answer, Call, Names
+from differential.engine.calls import Answer, Call, Names
 from differential.engine.sides import Side
+from differential.s3 import answers, dialects
 from differential.s3.answers import TOKEN_MARK, lacks_marker, s3_answer, swift_answer
 from differential.s3.wire import (
     UNSIGNED,
@@ -37,10 +39,6 @@ from differential.s3.wire import (
 )
 from harness.cloud import Login
 
-# Only their presence can be compared, unless an earlier call has named them.
-OPAQUE = re.compile(
-    ".*(version-id|VersionId|UploadId|IdMarker|Token|AccessKeyId|SecretAccessKey|(User|Group|Role|Policy)Id|PackedPolicySize)"
-)
 # How old each kind of signature is, in seconds.
 AGES = {"expired": 600, "skewed": 3600}
 
@@ -51,8 +49,8 @@ class Store(Side):
     name = ""
     absent_id = ""
 
-    def __init__(self, url: str, keys: Keys) -> None:
-        self.connection = Connection(url)
+    def __init__(self, url: str, keys: Keys, tls: ssl.SSLContext | None = None) -> None:
+        self.connection = Connection(url, tls)
         self.operator = keys
 
     def begin(self) -> Mapping[str, str]:
@@ -69,10 +67,7 @@ class Store(Side):
         return self.absent_id
 
     def mask(self, fact: str, value: str) -> str:
-        if OPAQUE.fullmatch(fact) and not re.match(r"v\d+\b", value):
-            return ", ".join(part if part == "null" or part.startswith("@{") else "<id>" for part in value.split(", "))
-        # The times that calls bring are in the 2090s.
-        return TIME.sub(lambda found: found[0][:19] if re.search(r"\b209\d\b", found[0]) else "<time>", value)
+        return answers.mask(fact, value)
 
     @abstractmethod
     def populate(self, names: Names, traits: tuple[str, ...]) -> None:
@@ -115,8 +110,8 @@ class Store(Side):
 
         request.path = f"/{self.tenant_of(call)}{path[1:]}" if path else "/"
         request.headers["host"] = self.connection.host
-        if token := request.query.get("continuation-token"):
-            request.query["continuation-token"] = token.removeprefix(TOKEN_MARK)
+        for name in request.query.keys() & {"continuation-token", "Marker"}:
+            request.query[name] = request.query[name].removeprefix(TOKEN_MARK)
         if "service" in arguments:
             request.body = encode_query(request.query).encode()
             request.query = {}
@@ -201,23 +196,33 @@ class Gateway(Store):
         if "others" in traits:
             self.add_user("fellow", f"t{self.world}", names)
             self.add_user("stranger", f"u{self.world}", names)
+            names.bind("one.in-tenant", f"t{self.world}:{names.values['one']}")
 
     def tenant_of(self, call: Call) -> str:
-        return f"t{self.world}:" if call.caller in ("stranger", "anonymous") else ""
+        is_outside = call.caller in ("stranger", "anonymous") or "assumed-by=stranger" in call.traits
+        is_owners = call.caller != "owner" and "own-bucket" not in call.traits
+        return f"t{self.world}:" if is_outside and is_owners else ""
 
 
 class Loligo(Gateway):
-    """Swift needs the administrator of its cloud."""
+    """Swift needs the administrator of its cloud. `issue` gives the web identity token of some claims in JSON."""
 
     name = "loligo"
     absent_id = "0" * 31 + "1"
 
-    def __init__(self, url: str, keys: Keys, cloud: Login) -> None:
+    def __init__(self, url: str, keys: Keys, cloud: Login, issue: Callable[[str], str]) -> None:
         super().__init__(url, keys)
         self.cloud = cloud
+        self.issue = issue
 
     def has(self, call: Call) -> bool:
         return True
+
+    def request(self, call: Call, names: Names) -> Request:
+        if claims := call.arguments.get("query", {}).get("WebIdentityToken"):
+            query = call.arguments["query"] | {"WebIdentityToken": self.issue(claims)}
+            call = replace(call, arguments={**call.arguments, "query": query})
+        return super().request(call, names)
 
     def populate(self, names: Names, traits: tuple[str, ...]) -> None:
         if "swift" in traits:
@@ -246,7 +251,7 @@ class Radosgw(Gateway):
             form = {"content-type": "application/x-www-form-urlencoded"}
             self.must(Request("POST", "/", headers=form, body=encode_query(query).encode()), self.keys["owner"], "iam")
 
-        request = super().request(call, names)
+        request = super().request(dialects.translate(call, dialects.for_radosgw), names)
         if call.operation == "SwiftGetContainer" and call.caller == "anonymous":
             # With websites on, it would redirect to this path.
             request.path += "/"
@@ -283,13 +288,16 @@ class Minio(Store):
         self.keys["owner"] = self.operator
         names.bind("owner", self.OWNER)
 
+    def request(self, call: Call, names: Names) -> Request:
+        return super().request(dialects.translate(call, dialects.for_minio), names)
+
     def send(self, call: Call, names: Names) -> Answer | None:
         """It has no calls of IAM. An IAM user has the rights of its policy, and so has a session with that policy."""
         # It may close an open connection without saying so.
         self.connection.close()
         if self.has(call) and self.is_populated and call.operation == "CreateAccessKey":
             query = {"Action": "AssumeRole", "Version": "2011-06-15", "Policy": call.arguments["policy"]}
-            session = Call("AssumeRole", "owner", {**call.arguments, "service": "sts", "query": query})
+            session = Call("AssumeRole", "owner", {**call.arguments, "service": "sts", "query": query}, traits=call.traits)
             answer = s3_answer(session, self.connection.send(self.request(session, names)))
             return Answer(answer.outcome, {}, answer.results)
 
@@ -304,3 +312,9 @@ class Minio(Store):
             self.connection.close()
             self.connection.send(request)
         super().end()
+
+
+class MinioWithTls(Minio):
+    """It takes the keys of SSE-C only this way."""
+
+    name = "minio-tls"

@@ -7,8 +7,8 @@ from urllib.parse import quote
 from differential.engine.calls import Call, ref
 from differential.s3 import inputs
 from differential.s3.inputs import KEYS
-from differential.s3.objects import LENGTH, body_of, label
-from differential.s3.script import Input, Script, document, header, object_scope, parameter
+from differential.s3.objects import LENGTH, body_of
+from differential.s3.script import Input, Script, document, header, label, object_scope, parameter
 
 METHODS = {"Copy": "COPY", "PutManifest": "PUT", "DeleteLargeObject": "DELETE", "BulkDelete": "DELETE", "PostBulkDelete": "POST"}
 METADATA = [
@@ -47,6 +47,9 @@ class Swift:
         overwrites = name == "PutObject" and not reads and not any(given.trait.startswith("if-") for given in drawn)
         uses = (f"{container}/rules/", *[scope] * (not overwrites), *[reads] * bool(reads))
         changes = () if method in ("GET", "HEAD") else (scope,)
+        if caller != "owner" and name == "PostContainer":
+            # It has no headers, so its success changes nothing.
+            changes = ()
         self.script.add(Call(f"Swift{name}", caller, arguments, uses=uses, changes=changes, overwrites=overwrites), drawn)
 
     def key(self) -> str:
@@ -68,7 +71,7 @@ class Swift:
             header("etag", bare_etag("body"), "right"),
             header("if-none-match", "*"),
         ]
-        self.call("PutObject", "one", key, body_of("body"), TEXT, script.one(odd))
+        self.call("PutObject", "one", key, body_of("body"), TEXT, script.one(odd), *[label("present")] * (key in self.bodies))
         self.store(key)
 
     def get(self) -> None:
@@ -165,7 +168,7 @@ class Swift:
     def share(self) -> None:
         script = self.script
         readers = {"nobody": "", "anybody": ".r:*", "listings": ".r:*,.rlistings", "site": ".r:.example.com"}
-        readers["stranger"] = ref("stranger.acl")
+        readers |= {"stranger": ref("stranger.acl"), "other-sites": ".r:*,.r:-www.example.com"}
         reader = script.one(readers)
         writer = script.one(["nobody", "stranger"])
         drawn = [header("x-container-read", readers[reader], reader), header("x-container-write", readers[writer], writer)]
@@ -173,12 +176,14 @@ class Swift:
         self.store("a.txt")
 
         traits = [label(f"read={reader}"), label(f"write={writer}")]
-        for _ in range(4):
+        requests = [(f"{verb}Object", "a.txt") for verb in ("Get", "Head", "Put", "Post", "Delete")]
+        requests += [(f"{verb}Container", "") for verb in ("Get", "Post", "Delete")]
+        for _ in range(5):
             caller = script.one(["stranger", "anonymous"])
-            name, key = script.one([("GetObject", "a.txt"), ("GetContainer", ""), ("PutObject", "a.txt"), ("PostContainer", "")])
-            referer = script.some([header("referer", "https://www.example.com/")], name.startswith("Get"))
+            name, key = script.one(requests)
+            referer = script.some([header("referer", "https://www.example.com/"), header("referer", "https://example.org/")], 1)
             self.call(name, "one", key, *traits, *referer, *[body_of("theirs"), TEXT] * (name == "PutObject"), caller=caller)
-            if name == "PutObject":
+            if name in ("PutObject", "PostObject", "DeleteObject"):
                 self.store("a.txt")
 
     def link(self) -> None:

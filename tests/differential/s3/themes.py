@@ -5,11 +5,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from differential.engine import known
-from differential.engine.calls import Call
+from differential.engine.calls import Answer, Call
 from differential.engine.campaign import Campaign
 from differential.engine.sides import Side
-from differential.s3 import access, buckets, iam, iam_model, objects, swift, uploads, versions
-from differential.s3.script import BOTH, MINIO, MODEL, RADOSGW, Script
+from differential.s3 import access, buckets, iam, objects, ownership, swift, uploads, versions
+from differential.s3.script import BOTH, IAM_MODEL, MINIO, MINIO_TLS, RADOSGW, S3_MODEL, Script
 
 KNOWN = Path(__file__).with_name("known.toml")
 RECORDED = Path(__file__).with_name("recorded.jsonl")
@@ -17,21 +17,25 @@ RECORDED = Path(__file__).with_name("recorded.jsonl")
 # Each theme with its oracles, and with its share of the seeds.
 THEMES = [
     (objects.plain, BOTH, 5),
+    (objects.odd_keys, RADOSGW, 1),
     (versions.versions, BOTH, 2),
     (uploads.uploads, BOTH, 2),
     (versions.locks, BOTH, 1),
     (uploads.checksums, MINIO, 1),
-    (uploads.customer_keys, RADOSGW, 1),
+    (uploads.customer_keys, RADOSGW + MINIO_TLS, 1),
     (buckets.settings, BOTH, 1),
     (buckets.cors, RADOSGW, 1),
     (buckets.quotas, RADOSGW, 1),
-    (access.acls, RADOSGW, 2),
+    (buckets.notifications, RADOSGW, 1),
+    (ownership.ownership, S3_MODEL, 1),
+    (access.acls, RADOSGW, 3),
     (access.public_policies, BOTH, 2),
-    (access.named_policies, RADOSGW, 1),
+    (access.named_policies, RADOSGW, 2),
     (access.limited_keys, MINIO, 2),
     (access.roles, RADOSGW, 1),
     (swift.swift, RADOSGW, 2),
-    (iam.iam, MODEL, 3),
+    (iam.iam, IAM_MODEL, 4),
+    (iam.web_identities, IAM_MODEL, 1),
 ]
 ROTATION = [(theme, oracles) for theme, oracles, share in THEMES for _ in range(share)]
 
@@ -45,10 +49,13 @@ def sequence(seed: int) -> tuple[str, list[Call]]:
 
 
 def is_harmless_extra(call: Call, fact: str) -> bool:
-    """The model of IAM tells only a part of each answer, and MinIO only the key of an IAM user."""
-    if call.operation == "CreateAccessKey":
-        return True
-    return "aws" in call.arguments["oracles"] and not (call.operation.startswith("List") and iam_model.LISTS.fullmatch(fact))
+    """A session stands in for an IAM user at MinIO, so nothing is known of the user's key."""
+    return call.operation == "CreateAccessKey" and "minio" in call.arguments["oracles"]
+
+
+def is_denial(call: Call, answer: Answer) -> bool:
+    """The owner is MinIO's root user, whom nothing is denied."""
+    return call.caller != "owner" and answer.outcome.startswith(("401", "403"))
 
 
 def simpler(call: Call) -> Iterator[Call]:
@@ -63,4 +70,4 @@ def simpler(call: Call) -> Iterator[Call]:
 
 
 def campaign(ours: Side, oracles: Mapping[str, Side]) -> Campaign:
-    return Campaign(ours, known.load(KNOWN), oracles, is_harmless_extra, simpler)
+    return Campaign(ours, known.load(KNOWN), oracles, is_harmless_extra, simpler, is_denial)

@@ -5,8 +5,22 @@ from dataclasses import dataclass, field
 from differential.engine.calls import ref
 from differential.s3 import inputs
 from differential.s3.inputs import KEYS, etag
-from differential.s3.objects import LENGTH, Objects, body_of, label, source_of
-from differential.s3.script import MINIO, RADOSGW, Input, Script, document, header, object_scope, only, parameter, signature, xml
+from differential.s3.objects import LENGTH, Objects, body_of, source_of
+from differential.s3.script import (
+    MINIO,
+    MINIO_TLS,
+    RADOSGW,
+    Input,
+    Script,
+    document,
+    header,
+    label,
+    object_scope,
+    only,
+    parameter,
+    signature,
+    xml,
+)
 
 # The least size of a part that is not the last.
 PART_BYTES = 5 << 20
@@ -157,6 +171,7 @@ def checksums(script: Script) -> None:
     it = Objects(script)
     it.begin()
     mode = header("x-amz-checksum-mode", "ENABLED")
+    whole = label("type=FULL_OBJECT")
 
     def read(key: str, *traits: Input) -> None:
         script.s3(script.one(["GetObject", "HeadObject"]), "one", key, *script.some([mode], 1), *traits)
@@ -166,27 +181,27 @@ def checksums(script: Script) -> None:
     def put() -> None:
         key = script.one(KEYS)
         body = it.new_body()
-        algorithm = script.one(inputs.CHECKSUMS)
+        algorithm = script.one(inputs.MINIO_CHECKSUMS)
         if script.chance(0.2):
             script.s3("PutObject", "one", key, body_of(body), inputs.checksum(algorithm, "other", "wrong"))
         else:
-            script.s3("PutObject", "one", key, body_of(body), inputs.checksum(algorithm, body), overwrites=True)
-            read(key)
+            script.s3("PutObject", "one", key, body_of(body), inputs.checksum(algorithm, body), whole, overwrites=True)
+            read(key, whole)
 
     def upload() -> None:
         body = it.new_body()
-        algorithm = script.one(inputs.CHECKSUMS)
+        algorithm = script.one(inputs.MINIO_CHECKSUMS)
         drawn = [header("x-amz-checksum-algorithm", algorithm)]
         if algorithm.startswith("CRC") and (algorithm == "CRC64NVME" or script.chance(0.5)):
             drawn.append(header("x-amz-checksum-type", "FULL_OBJECT"))
 
         begun = begin_upload(script, "parts", *drawn)
-        traits = [label(given.trait) for given in drawn]
+        traits = [whole if len(drawn) > 1 else label("type=COMPOSITE")]
         part = [begun.id, parameter("partNumber", "1"), body_of(body), inputs.checksum(algorithm, body)]
         script.s3("UploadPart", "one", "parts", *part)
         listed = completion("one-part", [(1, etag(body))], xml(f"Checksum{algorithm}", inputs.digest(algorithm, body)))
         size = script.some([header("x-amz-mp-object-size", str(len(body)), "right")], 1)
-        script.s3("CompleteMultipartUpload", "one", "parts", begun.id, listed, *size, *drawn[1:], *traits[:1])
+        script.s3("CompleteMultipartUpload", "one", "parts", begun.id, listed, *size, *drawn[1:], *traits)
         read("parts", label("after:parts"), *traits)
 
         page = [header("x-amz-max-parts", "5"), header("x-amz-part-number-marker", "0")]
@@ -206,7 +221,6 @@ def checksums(script: Script) -> None:
 
 
 def customer_keys(script: Script) -> None:
-    """MinIO takes them only over TLS."""
     it = Objects(script)
     it.begin()
     right = inputs.customer_key("a", "right")
@@ -217,7 +231,19 @@ def customer_keys(script: Script) -> None:
         it.store(key, right)
         for _ in range(3):
             given = script.one([[right], [right], [right, script.one(inputs.RANGES)], [inputs.customer_key("b", "other")], []])
-            script.s3(script.one(["GetObject", "HeadObject"]), "one", key, *given, label("encrypted"))
+            script.s3(script.one(["GetObject", "HeadObject"]), "one", key, *(given or [label("no-key")]), label("encrypted"))
+
+    def copy() -> None:
+        """radosgw copies no encrypted object."""
+        it.store("source", right)
+        kind = script.one(["right", "right", "other", "none"])
+        of_source = [inputs.customer_key("a" if kind == "right" else "b", kind, "x-amz-copy-source-")] * (kind != "none")
+        of_source.append(label(f"source-key={kind}"))
+        of_copy = script.some([inputs.customer_key("c", "new")], 1)
+        given = [source_of("one", "source"), *of_source, *of_copy, label("encrypted"), only(MINIO_TLS)]
+        script.s3("CopyObject", "one", "copy", *given, reads=(object_scope("one", "source"),))
+        script.s3("GetObject", "one", "copy", *of_copy, label("encrypted"), only(MINIO_TLS))
+        script.s3("DeleteObject", "one", "copy", only(MINIO_TLS))
 
     def put_wrongly() -> None:
         script.s3("PutObject", "one", "refused", body_of("body"), broken)
@@ -230,5 +256,6 @@ def customer_keys(script: Script) -> None:
         listed = completion("one-part", [(1, ref(f"{name}.etag"))])
         script.s3("CompleteMultipartUpload", "one", "parts", begun.id, listed, label("encrypted"))
         script.s3("GetObject", "one", "parts", right)
+        script.s3("GetObject", "one", "parts", right, parameter("partNumber", "1"), only(MINIO_TLS))
 
-    script.repeat(LENGTH // 2, {put_and_read: 6, put_wrongly: 1, upload: 1})
+    script.repeat(LENGTH // 2, {put_and_read: 6, put_wrongly: 1, copy: 3, upload: 1})

@@ -5,8 +5,8 @@ from xml.sax.saxutils import escape
 from differential.engine.calls import ref
 from differential.s3 import inputs
 from differential.s3.inputs import KEYS
-from differential.s3.objects import LENGTH, Objects, body_of, label, source_of
-from differential.s3.script import Input, Script, document, header, object_scope, parameter, xml
+from differential.s3.objects import LENGTH, Objects, body_of, source_of
+from differential.s3.script import Input, Script, document, header, label, object_scope, parameter, xml
 from differential.s3.wire import content_md5
 
 
@@ -22,6 +22,8 @@ class Versions(Objects):
         self.keys = script.random.sample(KEYS, 4)
         # The key, the id, and whether it is a delete marker.
         self.versions: list[tuple[str, str, bool]] = []
+        # The keys whose version `null` may be a delete marker.
+        self.hidden_by_null: set[str] = set()
 
     def switch(self) -> None:
         self.is_enabled = self.script.chance(0.75)
@@ -46,12 +48,15 @@ class Versions(Objects):
         name = self.script.new_name()
         self.script.s3("DeleteObject", "one", key, result=name)
         self.note(key, name, True)
+        if not self.is_enabled:
+            self.hidden_by_null.add(key)
         self.bodies.pop(key, None)
 
     def version(self) -> tuple[str, Input]:
         if not self.versions or self.script.chance(0.1):
-            kind, value = self.script.one([("null", "null"), ("absent", ref("nothing"))])
-            return self.script.one(self.keys), parameter("versionId", value, kind)
+            key = self.script.one(self.keys)
+            null = parameter("versionId", "null", "null-marker" if key in self.hidden_by_null else "null")
+            return key, self.script.one([null, parameter("versionId", ref("nothing"), "absent")])
 
         key, value, is_marker = self.script.one(self.versions)
         return key, parameter("versionId", value, "marker" if is_marker else "object")
@@ -83,9 +88,8 @@ class Versions(Objects):
     def restore(self) -> None:
         source, version = self.version()
         key = self.script.one(self.keys)
-        name = self.script.new_name()
         drawn = [source_of("one", source, version.query["versionId"]), label(f"source-{version.trait}")]
-        self.script.s3("CopyObject", "one", key, *drawn, result=name, reads=(object_scope("one", source),))
+        self.script.s3("CopyObject", "one", key, *drawn, reads=(object_scope("one", source),))
 
     def list_keys(self) -> None:
         drawn = self.script.inputs(inputs.listing("key-marker"), [parameter("encoding-type", "url")])

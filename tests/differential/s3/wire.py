@@ -6,6 +6,7 @@ import hmac
 import json
 import re
 import socket
+import ssl
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -149,8 +150,9 @@ def fill_form(request: Request, fields: Mapping[str, str]) -> None:
 class Connection:
     """HTTP/1.1 to one server. It is kept open while the server agrees."""
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, tls: ssl.SSLContext | None = None) -> None:
         self.host = urlsplit(url).netloc
+        self.tls = tls
         self.socket: socket.socket | None = None
 
     def close(self) -> None:
@@ -164,6 +166,8 @@ class Connection:
             address, port = self.host.split(":")
             self.socket = socket.create_connection((address, int(port)), LIMIT_SECONDS)
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if self.tls:
+                self.socket = self.tls.wrap_socket(self.socket, server_hostname=address)
             self.reader = self.socket.makefile("rb")
 
         headers = {"host": self.host} | request.headers
@@ -181,7 +185,8 @@ class Connection:
         # A server need not read the body of a request that it refuses. radosgw sends bodies where none belongs, and
         # a byte too many for a range of a dynamic large object.
         is_refused = response.status >= 300 and (request.body or request.method == "HEAD" or response.status == 304)
-        may_have_rest = is_refused or "x-object-manifest" in response.headers
+        is_chunked_head = request.method == "HEAD" and "transfer-encoding" in response.headers
+        may_have_rest = is_refused or is_chunked_head or "x-object-manifest" in response.headers
         if may_have_rest or response.headers.get("connection", "").lower() == "close":
             self.close()
         return response
