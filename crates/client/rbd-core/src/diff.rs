@@ -2,7 +2,7 @@
 
 use crate::header::Header;
 use crate::state::Image;
-use crate::sync::{AT_ONCE, Boxed, all, in_order};
+use crate::sync::{AT_ONCE, Boxed, all};
 use rados_core::op::ObjectClone;
 use rados_core::{Host, Pool};
 use types::rbd::bitvector::BitVector;
@@ -173,42 +173,6 @@ impl<R: Host> Image<R> {
             return self.check_readable(from);
         }
         if parent && self.0.generation.get() != generation { Err(Errno::EAGAIN) } else { Ok(()) }
-    }
-
-    /// Tells the ranges of each object that may differ between a snapshot and the state that is read. `None`
-    /// is the image without any object; bytes of a parent do not count.
-    ///
-    /// It asks the OSDs, since object maps miss what librbd's rollback has changed. Unlike [`Image::diff`] it
-    /// tells an empty object, too, which hides a parent's bytes.
-    pub async fn touched_since(
-        &self,
-        from: Option<SnapId>,
-        mut tell: impl FnMut(u64, u64),
-    ) -> Result<(), Errno> {
-        let layout = self.header().layout;
-        let from = from.unwrap_or(SnapId(0));
-        let to = self.snap();
-
-        // A migration's target reads its source, too.
-        if self.migration_source().is_some() {
-            tell(0, self.size());
-            return Ok(());
-        }
-
-        let data: Pool<R> = self.0.data.borrow().clone();
-        let inspect = async |object: u64| match data.clones(self.object_name(object)).await {
-            Ok((clones, seq)) => Ok(differs(&clones, seq, from, to).then_some(object)),
-            Err(Errno::ENOENT) => Ok(None),
-            Err(e) => Err(e),
-        };
-
-        let objects = if from == to { 0 } else { layout.objects(self.size()) };
-        in_order(AT_ONCE, 0..objects, &inspect, |object| {
-            let ranges = object.into_iter().flat_map(|object| layout.ranges(object, 0, layout.object_size()));
-            ranges.for_each(|(offset, _, length)| tell(offset, length));
-            Ok(())
-        })
-        .await
     }
 
     async fn listed_diff(&self, object: u64, from: SnapId) -> Result<Ranges, Errno> {

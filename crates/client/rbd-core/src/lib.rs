@@ -25,6 +25,7 @@ macro_rules! planted {
 
 mod builder;
 mod cache;
+mod changes;
 mod clone;
 mod copy;
 pub mod diff;
