@@ -9,9 +9,11 @@ use crate::records::Bucket;
 use crate::store::Store;
 use bytes::Bytes;
 use cls::s3::{Counters, END, LAYOUT, Layout, Read, Reply, Scan, decode, encode};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use rados_core::op::{self, Cmp, Pairs};
 use rados_core::pool::key_set;
 use rados_core::{Answer, Object, Op};
+use std::collections::BTreeMap;
 use types::Errno;
 
 /// The shard that begins each index.
@@ -21,6 +23,7 @@ pub(crate) const USAGE_LOG: u64 = 0;
 /// Begins the keys of the directory.
 const DIRECTORY: &[u8] = b"x";
 const ROUTES_MAX: usize = 100_000;
+const HEADERS_AT_ONCE: usize = 32;
 /// Merges explain so many absent shards on the way to a name.
 const ABSENT_MAX: u32 = 64;
 
@@ -198,11 +201,50 @@ impl Store {
 
     /// All shards in the order of their names.
     pub(crate) async fn chain(&self, bucket: &Bucket) -> Result<Vec<(u64, Header)>> {
+        self.follow_chain(bucket, BTreeMap::new()).await
+    }
+
+    /// The same for a sum that a request waits for. The shards that the directory names are read side by
+    /// side, so rows that move meanwhile may be in none of the headers.
+    pub(crate) async fn chain_at_once(&self, bucket: &Bucket) -> Result<Vec<(u64, Header)>> {
+        let first = self.header(bucket, FIRST).await?;
+        let mut has_more = first.as_ref().is_some_and(|header| header.layout.high != END);
+
+        let mut shards = Vec::new();
+        let mut after = Bytes::new();
+        while has_more {
+            let op = Op::read().omap_get(&after, DIRECTORY, self.tuning.page_rows.into());
+            let Some(answer) = unless_absent(self.submit_to_shard(bucket, FIRST, op).await)? else { break };
+            let (entries, is_cut) = op::omap_pairs(&answer.output(0))?;
+            has_more = is_cut && !entries.is_empty();
+            for (key, shard) in entries {
+                shards.push(decode::<u64>(&shard)?);
+                after = key;
+            }
+        }
+
+        let read = async |shard: u64| Ok::<_, Error>((shard, self.header(bucket, shard).await?));
+        let mut read_ahead: BTreeMap<u64, Option<Header>> =
+            stream::iter(shards).map(read).buffer_unordered(HEADERS_AT_ONCE).try_collect().await?;
+        read_ahead.insert(FIRST, first);
+        self.follow_chain(bucket, read_ahead).await
+    }
+
+    /// It uses each header that was read ahead once.
+    async fn follow_chain(
+        &self,
+        bucket: &Bucket,
+        mut read_ahead: BTreeMap<u64, Option<Header>>,
+    ) -> Result<Vec<(u64, Header)>> {
         let mut chain = Vec::<(u64, Header)>::new();
         let mut shard = FIRST;
         let mut absent = 0;
         loop {
-            let Some(header) = self.header(bucket, shard).await? else {
+            let header = match read_ahead.remove(&shard).flatten() {
+                None => self.header(bucket, shard).await?,
+                known => known,
+            };
+            let Some(header) = header else {
                 absent += 1;
                 match chain.pop() {
                     _ if absent > ABSENT_MAX => return Err(self.lost_shard(bucket).await),

@@ -9,9 +9,12 @@ use crate::records::{Bucket, DeletedProject, LifecycleRule};
 use crate::registry::key;
 use crate::store::Store;
 use crate::version::Version;
+use futures_util::{StreamExt, stream};
 
 /// A day in milliseconds.
 pub const DAY_MS: u64 = 86_400_000;
+
+const NAMES_AT_ONCE: usize = 16;
 
 /// As in S3, the midnight in UTC after so many days.
 fn after_days(time: u64, days: u32) -> u64 {
@@ -22,6 +25,20 @@ fn after_days(time: u64, days: u32) -> u64 {
 fn rules_of<'a>(bucket: &'a Bucket, name: &str) -> impl Iterator<Item = &'a LifecycleRule> {
     let has_prefix = move |rule: &LifecycleRule| name.starts_with(rule.prefix.as_deref().unwrap_or_default());
     bucket.lifecycle.iter().filter(move |rule| rule.is_enabled && has_prefix(rule))
+}
+
+fn removes_versions(rule: &LifecycleRule) -> bool {
+    let has_count = rule.days.or(rule.noncurrent_days).or(rule.noncurrent_kept).is_some();
+    has_count || rule.date.is_some() || rule.removes_markers == Some(true)
+}
+
+/// The prefixes of some enabled rules, without those that another one covers.
+fn prefixes(bucket: &Bucket, applies: impl Fn(&LifecycleRule) -> bool) -> Vec<&str> {
+    let rules = bucket.lifecycle.iter().filter(|rule| rule.is_enabled && applies(rule));
+    let mut prefixes = Vec::from_iter(rules.map(|rule| rule.prefix.as_deref().unwrap_or_default()));
+    prefixes.sort_unstable();
+    prefixes.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+    prefixes
 }
 
 /// No rule about sizes selects an object whose size is unknown.
@@ -85,52 +102,81 @@ impl Store {
         Ok(record.is_some() && self.user(&bucket.owner).await?.is_suspended)
     }
 
-    /// Applies a bucket's rules. Each page is judged by the rules of its moment.
+    /// Applies a bucket's rules. It reads only the names that they are about, and judges each page by the
+    /// rules of its moment.
     pub async fn expire(&self, bucket: &Bucket) -> Result<()> {
-        if !bucket.lifecycle.iter().any(|rule| rule.is_enabled) {
-            return Ok(());
+        for prefix in prefixes(bucket, removes_versions) {
+            self.expire_versions(bucket, prefix).await?;
         }
 
+        for prefix in prefixes(bucket, |rule| rule.upload_days.is_some()) {
+            let bucket = self.reload(bucket).await?;
+            if !self.is_kept(&bucket).await? {
+                self.expire_uploads(&bucket, prefix).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn expire_versions(&self, bucket: &Bucket, prefix: &str) -> Result<()> {
         let max = self.tuning.page_rows as usize;
         let mut marker = (String::new(), None);
         let mut newer = None;
-        let by_rule = self.on_behalf_of(Origin { cause: Cause::Lifecycle, ..Origin::default() });
         loop {
-            let query = Query { marker: (&marker.0, marker.1), max, ..Query::default() };
+            let query = Query { prefix, marker: (&marker.0, marker.1), max, ..Query::default() };
             let page = self.list_versions(bucket, query).await?;
             let bucket = self.reload(bucket).await?;
             if self.is_kept(&bucket).await? {
                 return Ok(());
             }
 
+            let mut due = Vec::new();
             for Entry { name, item, is_latest } in page.entries {
                 let Some(version) = item else { continue };
                 newer = newer.filter(|_| !is_latest);
                 if let Some(deletion) = verdict(&bucket, &name, &version, newer, self.now()) {
-                    let deletion =
-                        Deletion { ignores_locks: self.has(Bug::LifecycleIgnoresLocks), ..deletion };
-                    match by_rule.delete(&bucket, &name, &deletion).await {
-                        Ok(_) | Err(Error::PreconditionFailed | Error::Locked) => {}
-                        Err(e) => return Err(e),
-                    }
+                    let ignores_locks = self.has(Bug::LifecycleIgnoresLocks);
+                    due.push((name.clone(), Deletion { ignores_locks, ..deletion }));
                 }
 
                 newer = Some((version.modified, newer.map_or(0, |(_, count)| count + 1)));
                 marker = (name, Some(version.position()));
             }
+            self.delete_due(&bucket, &due).await?;
 
             if !page.is_truncated {
-                return self.expire_uploads(&bucket).await;
+                return Ok(());
             }
         }
     }
 
-    async fn expire_uploads(&self, bucket: &Bucket) -> Result<()> {
+    /// Works on several names at a time, and on the versions of one name in their order.
+    async fn delete_due(&self, bucket: &Bucket, due: &[(String, Deletion)]) -> Result<()> {
+        let by_rule = self.on_behalf_of(Origin { cause: Cause::Lifecycle, ..Origin::default() });
+        let delete = async |versions: &[(String, Deletion)]| {
+            for (name, deletion) in versions {
+                match by_rule.delete(bucket, name, deletion).await {
+                    Ok(_) | Err(Error::PreconditionFailed | Error::Locked) => {}
+                    Err(e) => return Err(e),
+                }
+            }
+            Ok(())
+        };
+
+        let names = stream::iter(due.chunk_by(|a, b| a.0 == b.0)).map(&delete);
+        let results: Vec<Result<()>> = names.buffer_unordered(NAMES_AT_ONCE).collect().await;
+        results.into_iter().collect()
+    }
+
+    async fn expire_uploads(&self, bucket: &Bucket, prefix: &str) -> Result<()> {
         let mut marker = (String::new(), None);
         let max = self.tuning.page_rows as usize;
         loop {
             let page = self
-                .list_uploads(bucket, Query { marker: (&marker.0, marker.1), max, ..Query::default() })
+                .list_uploads(
+                    bucket,
+                    Query { prefix, marker: (&marker.0, marker.1), max, ..Query::default() },
+                )
                 .await?;
             for (name, upload) in page.entries.into_iter().filter_map(|entry| Some((entry.name, entry.item?)))
             {

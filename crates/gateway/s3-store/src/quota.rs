@@ -146,9 +146,9 @@ impl Drop for Reservation<'_> {
 }
 
 impl Store {
-    /// What a bucket has now. During a split, the batch on its way may count twice.
+    /// What a bucket has now. During a split, the batch on its way may count twice, or not at all.
     pub async fn usage(&self, bucket: &Bucket) -> Result<Usage> {
-        let counters = self.chain(bucket).await?.into_iter().map(|(_, header)| header.counters);
+        let counters = self.chain_at_once(bucket).await?.into_iter().map(|(_, header)| header.counters);
         let shards = counters.map(|counters| Usage {
             objects: counters.objects,
             bytes: counters.bytes,

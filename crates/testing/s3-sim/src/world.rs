@@ -65,6 +65,8 @@ pub struct World {
     pub(crate) in_flight: Cell<u64>,
     /// Writes that an OSD has run a second time.
     pub(crate) replays: Cell<u64>,
+    /// Requests that the OSDs have run.
+    pub served: Cell<u64>,
     /// Every pool says that it is full.
     pub is_full: Cell<bool>,
     /// The format level in use.
@@ -93,6 +95,7 @@ impl World {
             inactive_until: Default::default(),
             in_flight: Cell::default(),
             replays: Cell::default(),
+            served: Cell::default(),
             is_full,
             storage_level: 4.into(),
             changes: RefCell::default(),
@@ -203,6 +206,7 @@ impl World {
 
     /// Runs a request at once.
     pub fn serve(&self, request: &Ask) -> Answer {
+        self.served.set(self.served.get() + 1);
         let pool = request.object.locator.pool;
         if request.ops.first().is_some_and(|op| op.code == OpCode::PGNLS) {
             let mut e = denc::Encoder::new(denc::Features::ALL);

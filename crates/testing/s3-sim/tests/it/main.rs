@@ -1,5 +1,6 @@
 //! A whole gateway on the simulation's cluster, without faults; and a sample of its runs with them.
 
+mod costs;
 mod deleted_projects;
 mod doors;
 mod format;
