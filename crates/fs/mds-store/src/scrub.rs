@@ -110,10 +110,15 @@ impl Store {
         true
     }
 
-    /// Reports each stray as [`Output::Stray`], a fragment at a time. A scan that still runs begins anew.
+    /// Reports each stray as [`Output::Stray`], a fragment at a time. A scan that still runs comes to its end
+    /// first, or frequent calls would keep it from the last strays for ever.
     pub fn scan_strays(&mut self) {
-        let scans = self.scrub.walks.extract_if(.., |walk| walk.kind == WalkKind::Strays);
-        scans.flat_map(|walk| walk.stack).for_each(|(dir, _)| self.cache.release(dir));
+        if self.scrub.walks.iter().any(|walk| walk.kind == WalkKind::Strays) {
+            self.scrub.rescans_strays = true;
+            return;
+        }
+
+        self.scrub.rescans_strays = false;
         self.start_walk(WalkKind::Strays, (0..Ino::STRAY_DIRS).map(Ino::stray_dir));
     }
 
@@ -151,6 +156,9 @@ impl Store {
 
         walks.retain(|walk| !walk.stack.is_empty());
         self.scrub.walks = walks;
+        if self.scrub.rescans_strays {
+            self.scan_strays();
+        }
         self.read_backtraces();
     }
 

@@ -274,6 +274,8 @@ pub(crate) struct Walk {
 #[derive(Default)]
 pub(crate) struct Scrub {
     pub walks: Vec<Walk>,
+    /// Another scan of the strays follows the one that runs.
+    pub rescans_strays: bool,
     /// Pinned inodes whose backtraces are to be read, and whether a wrong one is to be repaired.
     pub backtraces: VecDeque<(Ino, bool)>,
     /// Those that are being read, each also with the version of its backtrace.

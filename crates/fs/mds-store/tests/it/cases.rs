@@ -59,6 +59,26 @@ fn fill(lab: &mut Lab, dir: Ino, count: usize) -> Vec<Ino> {
 }
 
 #[test]
+fn a_scan_of_the_strays_reaches_all_although_it_is_asked_for_again_and_again() {
+    let mut lab = Lab::new(1, Limits { cache_bytes: 1, ..Limits::default() });
+    let mut unseen = Vec::new();
+    for name in (0..40).map(|n| n.to_string()) {
+        unseen.push(lab.create(Ino::ROOT, &name, FileType::File));
+        lab.unlink(Ino::ROOT, &name);
+    }
+    lab.trim();
+    lab.notices.clear();
+
+    for _ in 0..1000 {
+        lab.store.scan_strays();
+        lab.advance();
+    }
+    unseen
+        .retain(|ino| !lab.notices.iter().any(|notice| matches!(notice, Output::Stray(seen) if seen == ino)));
+    assert_eq!(unseen, []);
+}
+
+#[test]
 fn a_batch_of_creates_is_one_write_and_no_read() {
     let mut lab = lab();
     let before = (lab.rados.reads, lab.rados.writes);
