@@ -10,10 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// Between two sweeps of the trash while something there is open, or has failed.
 const RETRY: Duration = Duration::from_secs(3);
+
+/// A deleted parent can also lose its last clone unseen, as by a flattening. So after a job all are looked at
+/// again, but only after this pause for each of them.
+const PAUSE_PER_PARENT: Duration = Duration::from_secs(1);
 
 /// The tasks that empty the trash.
 pub struct Sweeper {
@@ -47,11 +51,20 @@ impl Sweeper {
 
     /// Ends when the cluster has no pool of the cloud any more.
     async fn sweep(self: Rc<Sweeper>, cluster: ClusterId, litter: Rc<Notify>) {
+        let parents = trash::Parents::default();
         let mut before = Ok(());
+        let mut review_at: Option<Instant> = None;
         loop {
-            match before {
-                Ok(()) => litter.notified().await,
-                Err(_) => drop(timeout(RETRY, litter.notified()).await),
+            let retry_at = before.is_err().then(|| Instant::now() + RETRY);
+            match review_at.into_iter().chain(retry_at).min() {
+                None => litter.notified().await,
+                Some(deadline) => drop(timeout_at(deadline, litter.notified()).await),
+            }
+
+            if review_at.take_if(|at| *at <= Instant::now()).is_some() {
+                parents.forget();
+            } else if parents.count() > 0 {
+                review_at.get_or_insert(Instant::now() + PAUSE_PER_PARENT * parents.count() as u32);
             }
 
             let is_in_cluster = |pool: &&CephPool| pool.account.cluster == cluster;
@@ -69,7 +82,8 @@ impl Sweeper {
             let mut swept = Ok(());
             for pool in pools {
                 let name = pool.name.clone();
-                let sweep = async move |local| trash::sweep(local, &name).await;
+                let parents = parents.clone();
+                let sweep = async move |local| trash::sweep(local, &name, &parents).await;
                 swept = swept
                     .and(async { leadership.client_for(&pool).await?.connection.run(sweep).await }.await);
             }

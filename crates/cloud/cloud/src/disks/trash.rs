@@ -5,11 +5,33 @@
 use super::{At, CLONE_SNAP, DELETED, Fail, open_pool, remove_snap, with};
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory, names};
-use types::Errno;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::rbd::snap_ns;
+use types::{Errno, PoolId};
+
+/// The images of one cluster's trash that had clones when they were last looked at. A sweep passes them over,
+/// until it removes one of their clones. Clones of this value show the same.
+#[derive(Clone, Default)]
+pub struct Parents(Arc<Mutex<BTreeSet<(PoolId, String)>>>);
+
+impl Parents {
+    fn all(&self) -> MutexGuard<'_, BTreeSet<(PoolId, String)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn count(&self) -> usize {
+        self.all().len()
+    }
+
+    /// The next sweep looks at each again.
+    pub fn forget(&self) {
+        self.all().clear();
+    }
+}
 
 /// Removes for good all that can go from a pool's trash. A failure of one image does not hold the others up.
-pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
+pub async fn sweep<R: Host>(rados: R, pool: &str, parents: &Parents) -> Result<(), Fail> {
     let pool = match open_pool(rados, pool).await {
         Err(Errno::ENOENT) => return Ok(()),
         opened => opened.at(pool)?,
@@ -30,7 +52,10 @@ pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
             if entry.deferment_end_time > entry.deletion_time.max(pool.rados.now()) {
                 continue;
             }
-            match purge(&pool, &id, name).await {
+            if parents.all().contains(&(pool.id, id.clone())) {
+                continue;
+            }
+            match purge(&pool, &id, name, parents).await {
                 Ok(is_gone) => is_less |= is_gone,
                 Err(fail) => result = Err(fail),
             }
@@ -56,7 +81,7 @@ async fn is_trashed<R: Host>(pool: &Pool<R>, id: &str) -> Result<bool, Fail> {
 }
 
 /// Removes one image; false while it has clones, or if it is restored.
-async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fail> {
+async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str, parents: &Parents) -> Result<bool, Fail> {
     if !is_trashed(pool, id).await? {
         return Ok(false);
     }
@@ -68,8 +93,14 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fa
     let source = match Image::open_id(pool, id, &Open { read_only: true, ..Open::default() }).await {
         Ok(image) => {
             let source = image.parent().filter(|p| p.header().user_snap(&origin).is_ok());
+            let parent = image.parent().map(|parent| (parent.pool().id, parent.id().to_owned()));
             if !with(image, async |image: &Image<R>| strip(image, name).await).await? {
+                parents.all().insert((pool.id, id.to_owned()));
                 return Ok(false);
+            }
+
+            if let Some(parent) = parent {
+                parents.all().remove(&parent);
             }
             source
         }
