@@ -53,7 +53,7 @@ class Store:
 
 
 def await_next_second(since: float) -> None:
-    """Two backups of one second have no order."""
+    """For what goes by whole seconds, such as retention."""
     wait_until("the next second", lambda: int(time.time()) > int(since))
 
 

@@ -4,13 +4,12 @@ import hashlib
 import json
 import os
 import re
-import time
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
-from harness.backups import Store, await_next_second
+from harness.backups import Store
 from harness.built import LOLIGO
 from harness.cluster import loligo, loligo_refuses
 from harness.process import arguments, run, run_bytes
@@ -48,10 +47,7 @@ def backup_sum(backup_id):
 
 def create(image):
     summary = backup("create", f"rbd:{image}")
-    ended = time.time()
-    newest = max(json.loads(backup("list --json")), key=lambda listed: listed["time"])
-    await_next_second(ended)
-    return Saved(newest["id"], summary)
+    return Saved(json.loads(backup("list --json"))[-1]["id"], summary)
 
 
 def save(image, read):

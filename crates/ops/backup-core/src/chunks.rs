@@ -1,6 +1,6 @@
 //! Which chunks of a disk a backup need not read.
 
-use crate::{BlobKind, CHUNK_BYTES, Id, Index, Node};
+use crate::{CHUNK_BYTES, Id};
 use std::sync::LazyLock;
 
 /// The id of a whole chunk of zeros.
@@ -17,14 +17,18 @@ pub fn length(size: u64, n: usize) -> u64 {
     CHUNK_BYTES.min(size - n as u64 * CHUNK_BYTES)
 }
 
-/// For each chunk of a disk of this size, the blob of an earlier backup that serves unless the chunk has
-/// changed since. A chunk whose blob the store has lost has none: it is read and stored again.
-pub fn inherited(earlier: &Node, size: u64, index: &Index) -> Vec<Option<Id>> {
-    let inherit = |n: usize| {
-        let is_alike = (n as u64 * CHUNK_BYTES) < earlier.size && length(earlier.size, n) == length(size, n);
-        earlier.content.get(n).copied().filter(|id| is_alike && index.find(BlobKind::Data, *id).is_some())
-    };
-    (0..size.div_ceil(CHUNK_BYTES) as usize).map(inherit).collect()
+/// The blob of an earlier backup that serves for chunk `n` unless that has changed since. `earlier` are the
+/// chunks of the disk, or of its part, when that had `earlier_size`. A chunk whose blob the store has lost
+/// has none: it is read and stored again.
+pub fn inherited(
+    earlier: &[Id],
+    earlier_size: u64,
+    size: u64,
+    n: usize,
+    is_stored: impl FnOnce(Id) -> bool,
+) -> Option<Id> {
+    let is_alike = (n as u64 * CHUNK_BYTES) < earlier_size && length(earlier_size, n) == length(size, n);
+    earlier.get(n).copied().filter(|id| is_alike && is_stored(*id))
 }
 
 #[cfg(test)]

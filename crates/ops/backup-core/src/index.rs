@@ -60,7 +60,7 @@ pub struct IndexFile {
     pub packs: Vec<Pack>,
 }
 
-/// The content of all files of `index`.
+/// Some packs in memory, by their blobs.
 #[derive(Clone, Debug, Default)]
 pub struct Index {
     packs: BTreeMap<Id, Vec<Blob>>,
@@ -80,23 +80,6 @@ impl Index {
             }
             known.extend(blobs);
         }
-    }
-
-    /// Forgets the packs whose files are missing or too short, and gives their ids. `stored` is a listing of
-    /// `data` with the files' lengths. It must be younger than the index, which only names stored packs.
-    pub fn drop_lost(&mut self, stored: &BTreeMap<Id, u64>) -> Vec<Id> {
-        let is_lost = |pack: &Pack| stored.get(&pack.id).is_none_or(|bytes| *bytes < pack.file_bytes());
-        let lost: Vec<Id> = self.packs().filter(is_lost).map(|pack| pack.id).collect();
-
-        if !lost.is_empty() {
-            // Another pack may have a second copy of a lost blob.
-            for (id, blobs) in std::mem::take(self).packs {
-                if lost.binary_search(&id).is_err() {
-                    self.add(Pack { id, blobs });
-                }
-            }
-        }
-        lost
     }
 
     /// A blob, and its pack.

@@ -4,8 +4,9 @@
 //! [`Index`] place blobs in files, a [`Snapshot`] names a [`Tree`] of files, and a [`Manifest`] among those
 //! says what they are.
 //!
-//! The decisions that could lose data are here, too: [`chunks`] says what a backup need not read, [`prune`]
-//! what may go, and [`restore`] and [`swap`] how a disk is replaced. `steward-core` simulates them together.
+//! The decisions that could lose data are here, too: [`chunks`] and [`Known`] say what a backup need not
+//! read, [`survey`] what is lost, [`prune`] what may go, and [`restore`] and [`swap`] how a disk is replaced.
+//! `steward-core` simulates them together.
 
 #![forbid(unsafe_code)]
 
@@ -15,11 +16,15 @@ mod damage;
 mod files;
 mod id;
 mod index;
+mod known;
 mod manifest;
+pub mod object_lock;
 pub mod pack;
+pub mod parts;
 pub mod prune;
 pub mod restore;
 pub mod sparse;
+pub mod survey;
 pub mod swap;
 pub mod tree;
 
@@ -28,6 +33,7 @@ pub use damage::Damage;
 pub use files::{Config, Lock, Snapshot, decode_file, encode_file};
 pub use id::Id;
 pub use index::{Blob, BlobKind, Index, IndexFile, Pack};
+pub use known::Known;
 pub use manifest::{Disk, Item, Kind, Manifest};
 pub use tree::{Node, Tree};
 
@@ -43,8 +49,13 @@ pub fn fuzz(bytes: &[u8]) {
 
     if let Ok(file) = decode_file::<IndexFile>(&key, &header) {
         let mut index = Index::default();
-        file.packs.into_iter().for_each(|pack| index.add(pack));
-        drop(prune::plan(&index, &Default::default(), &Default::default(), Default::default()));
+        let mut used = prune::Used::default();
+        let none = Default::default();
+        let mut sweep = prune::Sweep::new(&mut used, &none, &none);
+        for pack in file.packs {
+            sweep.keeps(&pack);
+            index.add(pack);
+        }
     }
 
     drop((decode_file::<Snapshot>(&key, &header), decode_file::<Lock>(&key, &header)));

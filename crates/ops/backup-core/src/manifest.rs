@@ -94,7 +94,7 @@ pub struct Disk {
 /// The file [`Manifest::FILE`] of each backup.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
-    /// [`Manifest::FORMAT`].
+    /// [`Manifest::FORMAT`] or [`Manifest::FORMAT_WITH_PARTS`].
     pub format: u32,
     /// By the files' names.
     pub disks: BTreeMap<String, Disk>,
@@ -106,6 +106,7 @@ pub struct Manifest {
 
 impl Manifest {
     pub const FILE: &str = "manifest.json";
-    /// A later one is refused.
     pub const FORMAT: u32 = 1;
+    /// Of a backup with a disk that is [cut into parts](crate::parts). A later one is refused.
+    pub const FORMAT_WITH_PARTS: u32 = 2;
 }

@@ -91,7 +91,10 @@ async fn check(files: &GuestFiles) -> anyhow::Result<()> {
     assert_refused(files.archive(ROOT, "/e\ntc".as_ref()).await, "newline");
 
     println!("a large folder");
-    assert_eq!(files.list(DATA, "/many".as_ref()).await?.entries.len(), 300);
+    let all = files.list(DATA, "/many".as_ref()).await?.entries;
+    assert_eq!(all.len(), 300);
+    let rest = files.list_after(DATA, "/many".as_ref(), &all[289].name).await?;
+    assert_eq!((&rest.entries[..], rest.total, rest.is_truncated), (&all[290..], 300, false));
 
     println!("only a file in lost chunks fails, and a new appliance goes on");
     let error = read(DATA, "/lost").await.expect_err("its chunks are lost");

@@ -1,16 +1,15 @@
 //! RBD images as files of a backup.
 
+use crate::chunk_lists::Source;
 use crate::repository::{AT_ONCE, Repository};
-use crate::{Progress, timestamp};
 use anyhow::{Context, ensure};
-use backup_core::chunks::length as chunk_length;
-use backup_core::{BlobKind, CHUNK_BYTES, Disk, Id, Node};
+use backup_core::{CHUNK_BYTES, Disk, Node};
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{FutureExt, StreamExt, stream};
 use rados::{Local, Pool};
 use rbd::LocalImage;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// The names of the RBD snapshots that backups take begin so.
 pub const SNAPSHOT_PREFIX: &str = "loligo-backup.";
@@ -68,25 +67,8 @@ fn base(image: &LocalImage, disk: &Disk) -> Option<rbd::Snap> {
 }
 
 impl Repository {
-    /// The chunks of an image without objects: zeros, but for the `overlap` with its parent.
-    async fn blank_chunks(&self, size: u64, overlap: u64) -> anyhow::Result<Vec<Option<Id>>> {
-        let mut chunks = vec![None; size.div_ceil(CHUNK_BYTES) as usize];
-        let mut zeros = BTreeMap::new();
-
-        for (n, chunk) in chunks.iter_mut().enumerate().skip(overlap.div_ceil(CHUNK_BYTES) as usize) {
-            let length = chunk_length(size, n);
-            let id = match zeros.get(&length) {
-                Some(id) => *id,
-                None => self.put_blob(BlobKind::Data, vec![0; length as usize].into()).await?,
-            };
-            zeros.insert(length, id);
-            *chunk = Some(id);
-        }
-        Ok(chunks)
-    }
-
     /// Stores the snapshot that an image is open at. With the file of an earlier backup, it reads only the
-    /// chunks that have changed. Gives the file, its description, and the bytes that it read.
+    /// chunks that have changed. Gives the file or folder, its description, and the bytes that it read.
     pub async fn save_disk(
         &self,
         name: &str,
@@ -98,43 +80,28 @@ impl Repository {
         let header = image.header();
         let size = image.size();
         let snap = header.snap(image.snap())?.clone();
-        let chunk_count = size.div_ceil(CHUNK_BYTES) as usize;
 
-        // Each backup names all chunks of its disk, so it needs no other backup. The list starts as the
-        // earlier backup's, or as zeros. `None` is a chunk that must be read.
-        let earlier = earlier.and_then(|(file, disk)| Some((file, base(image, disk)?)));
-        let mut chunks: Vec<Option<Id>> = match &earlier {
-            Some((file, _)) => backup_core::chunks::inherited(file, size, &self.index.borrow()),
-            None => self.blank_chunks(size, snap.overlap.unwrap_or(0)).await?,
+        let (since, earlier) = match earlier.and_then(|(file, disk)| Some((file, base(image, disk)?))) {
+            Some((file, base)) => self.earlier(file).await?.map(|earlier| (base.info.id, earlier)).unzip(),
+            None => (None, None),
         };
 
-        // The OSDs say what has changed. The object map could, but librbd's rollback leaves it wrong.
-        let since = earlier.map(|(_, base_snap)| base_snap.info.id);
+        let mut changed = BTreeSet::new();
         let mark_changed = |offset: u64, length: u64| {
-            let end = ((offset + length).div_ceil(CHUNK_BYTES) as usize).min(chunk_count);
-            let start = ((offset / CHUNK_BYTES) as usize).min(end);
-            chunks[start..end].fill(None);
+            let end = (offset + length).min(size).div_ceil(CHUNK_BYTES) as usize;
+            changed.extend((offset / CHUNK_BYTES) as usize..end);
         };
-        image.touched_since(since, mark_changed).await?;
+        Box::pin(image.changed_since(since, mark_changed)).await?;
 
-        let to_read: Vec<usize> = (0..chunk_count).filter(|index| chunks[*index].is_none()).collect();
-        let bytes_read = to_read.iter().map(|index| chunk_length(size, *index)).sum();
-        let progress = Progress::new(format!("saving {pool}/{}", image.name()), to_read.len());
-
-        let save_chunk = async |index: usize| {
-            let _slot = self.slot().await;
-            let length = chunk_length(size, index);
-            let bytes = image.read(index as u64 * CHUNK_BYTES, length).await?;
-            ensure!(bytes.len() as u64 == length, "the snapshot has changed its size");
-
-            let blob = self.put_blob(BlobKind::Data, bytes).await?;
-            Ok((index, blob))
+        let source = Source {
+            label: format!("{pool}/{}", image.name()),
+            size,
+            overlap: snap.overlap.unwrap_or(0),
+            changed,
+            read: &|offset, length| async move { Ok(image.read(offset, length).await?) }.boxed_local(),
         };
-        let mut saved = stream::iter(to_read).map(save_chunk).buffer_unordered(self.connections());
-        while let Some((index, blob)) = saved.try_next().await? {
-            chunks[index] = Some(blob);
-            progress.step();
-        }
+        let (file, bytes_read) =
+            Box::pin(self.save_chunk_list(name, time, source, earlier.unwrap_or_default())).await?;
 
         // A snapshot that was removed meanwhile reads as zeros, without any error.
         let header_now = rbd::Header::load(image.pool(), image.id(), true).await?;
@@ -152,7 +119,6 @@ impl Repository {
             features: header.features,
             metadata: image.metadata().await?.into_iter().filter_map(as_text).collect(),
         };
-        let file = Node::file(name, timestamp(time), size, chunks.into_iter().flatten().collect());
         Ok((file, description, bytes_read))
     }
 }

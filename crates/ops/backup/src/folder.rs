@@ -59,12 +59,17 @@ pub fn get(path: &Path, range: Range<u64>) -> io::Result<Option<Bytes>> {
     Ok(Some(bytes.into()))
 }
 
-pub fn list(folder: &Path) -> io::Result<Vec<(String, u64)>> {
+/// The files below those entries of a folder whose names begin with `start`.
+pub fn list(folder: &Path, start: &str) -> io::Result<Vec<(String, u64)>> {
     let mut all = Vec::new();
     for entry in unless_missing(fs::read_dir(folder))?.into_iter().flatten() {
         let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(start.as_bytes()) {
+            continue;
+        }
+
         match unless_missing(entry.metadata())? {
-            Some(found) if found.is_dir() => all.extend(list(&entry.path())?),
+            Some(found) if found.is_dir() => all.extend(list(&entry.path(), "")?),
             Some(found) => all.push((entry.file_name().to_string_lossy().into_owned(), found.len())),
             None => {}
         }

@@ -8,12 +8,15 @@
 //! the snapshot. Removal goes the other way. So no crash harms a finished backup.
 
 pub mod bucket;
+mod cache;
+mod chunk_lists;
 pub mod disks;
 pub mod file_system;
 mod folder;
 pub mod guest_files;
 pub mod holders;
 mod in_flight;
+mod index;
 mod limits;
 mod listing;
 mod lock;
@@ -22,7 +25,6 @@ mod owner;
 mod packer;
 pub mod partial_copy;
 mod progress;
-mod repack;
 pub mod replace;
 mod repository;
 mod reserve;
@@ -30,12 +32,15 @@ mod retry;
 mod s3;
 mod staging;
 mod store;
+mod survey;
 #[cfg(test)]
 mod tests;
+mod trees;
 mod waiting;
 mod window_cache;
 mod workers;
 
+pub use cache::cache_folder;
 pub use in_flight::InFlight;
 pub use limits::Limits;
 pub use lock::FoundLock;

@@ -9,6 +9,7 @@ use crate::retry::jittered;
 use crate::waiting::{self, Wait};
 use crate::{Backup, now, random, timestamp};
 use anyhow::{anyhow, ensure};
+use backup_core::survey::Extent;
 use backup_core::{Id, Lock, encode_file};
 use runtime::{ProcessId, ProcessState};
 use std::cell::{Cell, RefCell};
@@ -33,6 +34,8 @@ type Written = (Id, i64);
 #[derive(Default)]
 pub(crate) struct Held {
     current: Cell<Option<Written>>,
+    /// When the lock was taken, in nanoseconds since 1970.
+    pub since: Cell<u64>,
     /// The tree that the lock is narrowed to.
     tree: Cell<Option<Id>>,
     /// All that may be in the store, also those whose writing or removal has failed.
@@ -244,10 +247,10 @@ impl Repository {
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
         if self.write_lock(false).await.is_ok() {
-            return self.locked_below(false, tree, work).await;
+            return self.locked_below(false, tree, Extent::Sample, work).await;
         }
         waiting::warn(&format!("{} takes no lock, and is read without", self.store.url()));
-        self.load_index().await?;
+        self.load_index(Extent::Sample).await?;
         work.await
     }
 
@@ -257,21 +260,30 @@ impl Repository {
         exclusive: bool,
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
+        let extent = if exclusive { Extent::Whole } else { Extent::AsDue };
         // Each layer would hold one more copy of the work, which is a large future.
-        self.locked_below(exclusive, None, Box::pin(work)).await
+        let result = self.locked_below(exclusive, None, extent, Box::pin(work)).await;
+        if result.is_ok() {
+            self.save_known();
+        }
+        result
     }
 
     async fn locked_below<T>(
         &self,
         exclusive: bool,
         tree: Option<Id>,
+        extent: Extent,
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
         let result = async {
             self.acquire(exclusive).await?;
+            let time = runtime::System::now();
+            self.held.since.set(u64::from(time.sec) * 1_000_000_000 + u64::from(time.nsec));
+
             tokio::select! {
                 lost = self.keep_lock(exclusive) => return Err(lost),
-                loaded = self.load_index() => loaded?,
+                loaded = Box::pin(self.load_index(extent)) => loaded?,
             }
 
             // Pruning replaces the index, so it stays out until that is read.

@@ -2,13 +2,11 @@
 
 use crate::random;
 use crate::repository::Repository;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use backup_core::prune::Blobs;
-use backup_core::{BlobKind, Id, Node, Tree, pack};
+use backup_core::{BlobKind, Id, Node, Pack, Tree, pack};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
-use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 /// A larger blob gets a pack of its own.
@@ -33,6 +31,8 @@ pub(crate) struct Packer<'a> {
     /// The blobs that it has taken, and that the index lacks yet.
     pending: RefCell<Blobs>,
     unindexed: Cell<usize>,
+    /// The shared packs that it has stored, if it is to note them.
+    stored: Option<RefCell<Vec<Pack>>>,
 }
 
 impl<'a> Packer<'a> {
@@ -43,7 +43,13 @@ impl<'a> Packer<'a> {
             trees: RefCell::default(),
             pending: RefCell::default(),
             unindexed: Cell::new(0),
+            stored: None,
         }
+    }
+
+    /// One whose [`Packer::finish`] gives its shared packs.
+    pub fn recording(repository: &'a Repository) -> Packer<'a> {
+        Packer { stored: Some(RefCell::default()), ..Packer::new(repository) }
     }
 
     fn open_pack(&self, kind: BlobKind) -> &RefCell<OpenPack> {
@@ -105,6 +111,9 @@ impl<'a> Packer<'a> {
             builder.finish(&key, random())
         };
         let (pack, file) = spawn_blocking(build).await??;
+        if let Some(stored) = &self.stored {
+            stored.borrow_mut().push(pack.clone());
+        }
         self.repository.put_pack(pack, file).await?;
 
         for id in &ids {
@@ -120,63 +129,12 @@ impl<'a> Packer<'a> {
     }
 
     /// Stores the packs that are not full.
-    pub async fn finish(self) -> anyhow::Result<()> {
+    pub async fn finish(self) -> anyhow::Result<Vec<Pack>> {
         self.store(BlobKind::Data).await?;
         self.store(BlobKind::Tree).await?;
 
         // A call that was dropped while it stored a pack has taken that pack's blobs along.
         ensure!(self.pending.borrow().is_empty(), "a pack of the backup was not stored");
-        Ok(())
-    }
-}
-
-impl Repository {
-    /// The entries of a folder.
-    pub(crate) async fn entries(&self, folder: &Node) -> anyhow::Result<Vec<Node>> {
-        let id = folder.subtree.with_context(|| format!("the backup's {} is no folder", folder.name))?;
-        let tree: Tree = serde_json::from_slice(&self.get_blob(BlobKind::Tree, id).await?)?;
-        Ok(tree.nodes)
-    }
-
-    /// True if the store has all blobs of a file.
-    pub(crate) fn has_content(&self, file: &Node) -> bool {
-        file.content.iter().all(|id| self.has_blob(BlobKind::Data, *id))
-    }
-
-    /// The subtrees of a tree. `None` unless the store has it, and all blobs of its files.
-    async fn subtrees_if_intact(&self, id: Id) -> anyhow::Result<Option<Vec<Id>>> {
-        let bytes = self.try_blob(BlobKind::Tree, id).await?;
-        let tree = bytes.ok().and_then(|bytes| serde_json::from_slice::<Tree>(&bytes).ok());
-        let intact = tree.filter(|tree| tree.nodes.iter().all(|node| self.has_content(node)));
-        Ok(intact.map(|tree| tree.nodes.iter().filter_map(|node| node.subtree).collect()))
-    }
-
-    /// True if the store has all that is below a tree. It reads no file's data.
-    ///
-    /// The backups of a folder share most of their subtrees. So they take turns, and each skips those that
-    /// the others have found `whole`.
-    pub(crate) async fn is_whole(&self, root: Id, whole: &Mutex<BTreeSet<Id>>) -> anyhow::Result<bool> {
-        let Some(mut trees) = self.subtrees_if_intact(root).await? else { return Ok(false) };
-        let mut whole = whole.lock().await;
-        let mut seen = BTreeSet::new();
-
-        while let Some(id) = trees.pop() {
-            if !whole.contains(&id) && seen.insert(id) {
-                let Some(subtrees) = self.subtrees_if_intact(id).await? else { return Ok(false) };
-                trees.extend(subtrees);
-            }
-        }
-
-        whole.extend(seen);
-        Ok(true)
-    }
-
-    /// Fails unless the store has all that is below a folder.
-    pub(crate) async fn check_folder(&self, folder: &Node) -> anyhow::Result<()> {
-        let id = folder.subtree.with_context(|| format!("the backup's {} is no folder", folder.name))?;
-        let is_whole = self.is_whole(id, &Mutex::default()).await?;
-
-        ensure!(is_whole, "the store has lost parts of the backup: `loligo backup verify` may find them");
-        Ok(())
+        Ok(self.stored.unwrap_or_default().into_inner())
     }
 }

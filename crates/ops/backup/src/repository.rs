@@ -1,12 +1,14 @@
 //! [`Repository`]: the files, blobs and backups in a store.
 
+use crate::cache::{Cache, Snapshots};
+use crate::index::{Location, StoreIndex};
 use crate::lock::Held;
 use crate::window_cache::WindowCache;
 use crate::workers::compute;
 use crate::{InFlight, Store, now, random, timestamp};
 use anyhow::{Context, anyhow, bail, ensure};
 use backup_core::{
-    BlobKind, CHUNK_BYTES, Config, Damage, Id, Index, IndexFile, Item, Key, KeyFile, Manifest, Node, Pack,
+    BlobKind, CHUNK_BYTES, Config, Damage, Id, IndexFile, Item, Key, KeyFile, Known, Manifest, Node, Pack,
     Snapshot, Tree, decode_file, encode_file, pack,
 };
 use bytes::Bytes;
@@ -29,8 +31,14 @@ pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const AT_ONCE: usize = 4;
 /// Backups that are under way at a time. Each has its disks open, and may have its guest frozen.
 const ITEMS_MAX: usize = 16;
+/// The trees that are under way have so many bytes together, unless one alone has more.
+pub(crate) const TREE_BYTES_IN_FLIGHT: u32 = 8 << 20;
 /// New packs get an index file after so many, so that an interrupted backup is not begun anew.
 const UNINDEXED_MAX: usize = 1024;
+/// When the packs that were stored under one lock have so many blobs, they move from memory to the cache.
+const FRESH_BLOBS_MAX: usize = 50_000;
+/// The tag that orders the backups of one second.
+const BEGAN: &str = "began";
 /// Of any file. A store cannot make us read more.
 pub(crate) const WHOLE: std::ops::Range<u64> = 0..pack::FILE_BYTES_MAX;
 
@@ -61,6 +69,11 @@ impl Backup {
         self.snapshot.time.as_second()
     }
 
+    /// When its run got the store's lock, in nanoseconds since 1970. Releases up to 0.5 did not note that.
+    pub fn began(&self) -> Option<u64> {
+        self.snapshot.tag(BEGAN)?.parse().ok()
+    }
+
     /// The schedule that made it.
     pub fn schedule(&self) -> &str {
         self.snapshot.tag("schedule").unwrap_or_default()
@@ -86,54 +99,65 @@ pub struct Repository {
     pub(crate) key: Key,
     id: Id,
     pub(crate) held: Held,
-    pub(crate) index: RefCell<Index>,
-    /// The files that the index was read from, each with its damage if it has any.
-    pub(crate) index_files: RefCell<BTreeMap<Id, Option<Damage>>>,
-    /// The packs that those files name, and that the store has lost or cut short. `index` lacks them.
-    pub(crate) lost: RefCell<Vec<Id>>,
-    unindexed: RefCell<Vec<Pack>>,
+    pub(crate) cache: Cache,
+    pub(crate) index: RefCell<StoreIndex>,
+    /// It holds for that index.
+    pub(crate) known: RefCell<Known>,
+    pub(crate) snapshots: RefCell<Option<Snapshots>>,
+    pub(crate) unindexed: RefCell<Vec<Pack>>,
+    /// The bytes of the packs in the index files that were written since the index was read.
+    pub(crate) unread_bytes: Cell<u64>,
     /// Held while an index file is written, so that no two name the same pack.
     flushing: Mutex<()>,
     /// The blobs that are on their way into the store.
     storing: InFlight<(BlobKind, Id)>,
     /// One for each of the store's connections. All disks share them, and that bounds the memory.
     slots: Semaphore,
+    /// One for each byte of the trees that may be under way.
+    pub(crate) tree_room: Semaphore,
     written: Cell<u64>,
     /// The pieces of the reserve that were made sure of since the index was read.
     pub(crate) reserved: Cell<usize>,
     pub(crate) windows: WindowCache,
+    pub(crate) cuts_disks: Cell<bool>,
+    pub(crate) lists_all_packs: Cell<bool>,
 }
 
 pub(crate) fn path(folder: &str, id: Id) -> String {
     if folder == DATA { format!("{DATA}/{:02x}/{id}", id.0[0]) } else { format!("{folder}/{id}") }
 }
 
+/// The files of a listing whose names are ids.
+pub(crate) fn by_id(listing: Vec<(String, u64)>) -> BTreeMap<Id, u64> {
+    listing.into_iter().filter_map(|(name, size)| Some((name.parse().ok()?, size))).collect()
+}
+
 async fn list(store: &Store, folder: &str) -> anyhow::Result<BTreeMap<Id, u64>> {
-    Ok(store
-        .list(folder)
-        .await?
-        .into_iter()
-        .filter_map(|(name, size)| Some((name.parse().ok()?, size)))
-        .collect())
+    Ok(by_id(store.list(folder).await?))
 }
 
 impl Repository {
     fn new(store: Store, key: Key, id: Id) -> Repository {
         Repository {
             slots: Semaphore::new(store.limits.connections()),
+            tree_room: Semaphore::new(TREE_BYTES_IN_FLIGHT as usize),
+            cache: Cache::new(store.cache.as_deref(), store.url(), id, key.clone()),
             store,
             key,
             id,
             held: Held::default(),
             index: RefCell::default(),
-            index_files: RefCell::default(),
-            lost: RefCell::default(),
+            known: RefCell::default(),
+            snapshots: RefCell::default(),
+            unread_bytes: Cell::new(0),
             unindexed: RefCell::default(),
             flushing: Mutex::default(),
             storing: InFlight::default(),
             written: Cell::new(0),
             reserved: Cell::new(0),
             windows: WindowCache::default(),
+            cuts_disks: Cell::new(false),
+            lists_all_packs: Cell::new(false),
         }
     }
 
@@ -207,7 +231,7 @@ impl Repository {
 
     /// How many packs were missing or too short when the present lock was taken.
     pub fn lost_packs(&self) -> usize {
-        self.lost.borrow().len()
+        self.index.borrow().lost().len()
     }
 
     /// True if removing a file frees nothing, as in a bucket with versions. It is known once a lock was held.
@@ -256,60 +280,6 @@ impl Repository {
         self.store.remove(&path(folder, id)).await
     }
 
-    /// Reads all files of a folder, and leaves out those that have gone meanwhile.
-    async fn each_file<T: DeserializeOwned>(
-        &self,
-        folder: &str,
-        mut take: impl FnMut(Id, Result<T, Damage>),
-    ) -> anyhow::Result<()> {
-        let read = async |id| anyhow::Ok((id, self.get_file(folder, id).await?));
-        let mut files =
-            stream::iter(self.list(folder).await?.into_keys()).map(read).buffer_unordered(self.connections());
-        while let Some((id, file)) = files.try_next().await? {
-            file.into_iter().for_each(|file| take(id, file));
-        }
-
-        Ok(())
-    }
-
-    pub(crate) async fn load_index(&self) -> anyhow::Result<()> {
-        let mut index = Index::default();
-        let mut files = BTreeMap::new();
-        let take = |id, file: Result<IndexFile, Damage>| {
-            files.insert(id, file.map(|file| file.packs.into_iter().for_each(|pack| index.add(pack))).err());
-        };
-        self.each_file(INDEX, take).await?;
-
-        // A backup that trusted the index alone would refer to packs that are gone.
-        let stored = self.list(DATA).await?;
-        self.lost.replace(index.drop_lost(&stored));
-
-        self.index.replace(index);
-        self.index_files.replace(files);
-        self.unindexed.take();
-        self.reserved.take();
-        self.windows.clear();
-        Ok(())
-    }
-
-    /// All files of `snapshots`, also restic's own and damaged ones.
-    pub(crate) async fn snapshots(&self) -> anyhow::Result<BTreeMap<Id, Result<Snapshot, Damage>>> {
-        let mut all = BTreeMap::new();
-        self.each_file(SNAPSHOTS, |id, file| drop(all.insert(id, file))).await?;
-        Ok(all)
-    }
-
-    /// Our backups, oldest first.
-    pub async fn backups(&self) -> anyhow::Result<Vec<Backup>> {
-        let ours = |(id, file): (Id, Result<Snapshot, Damage>)| {
-            let snapshot = file.ok()?;
-            Some(Backup { id, item: Item::of(&snapshot)?, snapshot })
-        };
-        let mut all: Vec<Backup> = self.snapshots().await?.into_iter().filter_map(ours).collect();
-        all.sort_by(|a, b| (a.time(), &a.item).cmp(&(b.time(), &b.item)));
-        Ok(all)
-    }
-
     /// The id of the one snapshot file that begins with these digits. It may be damaged.
     pub async fn find(&self, digits: &str) -> anyhow::Result<Id> {
         let mut all = self.list(SNAPSHOTS).await?.into_keys().filter(|id| id.to_string().starts_with(digits));
@@ -326,7 +296,7 @@ impl Repository {
     }
 
     pub(crate) fn has_blob(&self, kind: BlobKind, id: Id) -> bool {
-        self.index.borrow().find(kind, id).is_some()
+        self.index.borrow().has(kind, id)
     }
 
     /// Stores a blob, unless the repository has it.
@@ -354,7 +324,7 @@ impl Repository {
         self.store.put(&path(DATA, pack.id), file.into()).await?;
 
         // Only a pack that is stored may enter the index.
-        self.index.borrow_mut().add(pack.clone());
+        self.index.borrow_mut().fresh.add(pack.clone());
         self.unindexed.borrow_mut().push(pack);
 
         let is_due = self.unindexed.borrow().len() >= UNINDEXED_MAX;
@@ -374,28 +344,41 @@ impl Repository {
         }
 
         self.check_lock()?;
-        self.put_file(INDEX, &IndexFile { packs }).await?;
+        let bytes: u64 = packs.iter().map(Pack::file_bytes).sum();
+        let id = self.put_file(INDEX, &IndexFile { packs }).await?;
+        self.known.borrow_mut().add_index_file(id);
+        self.unread_bytes.set(self.unread_bytes.get() + bytes);
 
         // Other chunks were stored meanwhile, and their packs follow these.
-        let mut unindexed = self.unindexed.borrow_mut();
-        *unindexed = unindexed.iter().skip(count).cloned().collect();
+        self.unindexed.borrow_mut().drain(..count);
+
+        if self.index.borrow().fresh.blob_count() >= FRESH_BLOBS_MAX {
+            Box::pin(self.read_index()).await?;
+            self.carry_over(self.known.take());
+        }
         Ok(())
     }
 
     /// The outer error is the store's, and says nothing of the blob.
     pub(crate) async fn try_blob(&self, kind: BlobKind, id: Id) -> anyhow::Result<Result<Vec<u8>, String>> {
-        let Some((pack, blob)) = self.index.borrow().find(kind, id) else {
-            return Ok(Err(format!("the store lacks the blob {}", id.short())));
-        };
+        let locations: Vec<Location> = self.index.borrow().locations(kind, id).collect::<Result<_, _>>()?;
 
-        let path = path(DATA, pack);
-        let Some(sealed) = self.sealed_blob(pack, &blob).await? else {
-            return Ok(Err(format!("{path} is missing")));
-        };
+        // A blob whose pack was lost may have been stored again.
+        let mut why = format!("the store lacks the blob {}", id.short());
+        for location in locations {
+            let path = path(DATA, location.pack);
+            let Some(sealed) = self.sealed_blob(&location).await? else {
+                why = format!("{path} is missing");
+                continue;
+            };
 
-        let key = self.key.clone();
-        let content = spawn_blocking(move || pack::open(&key, &blob, &sealed)).await?;
-        Ok(content.map_err(|damage| format!("{path} is damaged: {damage}")))
+            let key = self.key.clone();
+            match spawn_blocking(move || pack::open(&key, &location.blob, &sealed)).await? {
+                Ok(content) => return Ok(Ok(content)),
+                Err(damage) => why = format!("{path} is damaged: {damage}"),
+            }
+        }
+        Ok(Err(why))
     }
 
     pub(crate) async fn get_blob(&self, kind: BlobKind, id: Id) -> anyhow::Result<Vec<u8>> {
@@ -427,12 +410,24 @@ impl Repository {
         Ok(tree.nodes.into_iter().map(|node| (node.name.clone(), node)).collect())
     }
 
-    /// The content of a backup.
+    /// The content of a backup. Each disk is one file.
     pub async fn files(&self, backup: &Backup) -> anyhow::Result<Files> {
+        let mut files = self.outline(backup).await?;
+        for (name, node) in &mut files.nodes {
+            if files.manifest.disks.contains_key(name) {
+                Box::pin(self.join_parts(node, backup.time())).await?;
+            }
+        }
+        Ok(files)
+    }
+
+    /// The same for work that reads no disk. A large disk stays a folder, so its size costs nothing.
+    pub async fn outline(&self, backup: &Backup) -> anyhow::Result<Files> {
         let mut nodes = self.nodes(backup).await?;
         let file = nodes.remove(Manifest::FILE).context("the backup has no manifest")?;
         let manifest: Manifest = serde_json::from_slice(&self.read(&file).try_concat().await?)?;
-        ensure!(manifest.format == Manifest::FORMAT, "a later release has made this backup");
+        let is_known = [Manifest::FORMAT, Manifest::FORMAT_WITH_PARTS].contains(&manifest.format);
+        ensure!(is_known, "a later release has made this backup");
         Ok(Files { manifest, nodes })
     }
 
@@ -451,18 +446,19 @@ impl Repository {
         let Files { manifest, mut nodes } = files;
         let bytes: u64 = nodes.values().map(|node| node.size).sum();
 
-        let manifest = serde_json::to_vec_pretty(&Manifest { format: Manifest::FORMAT, ..manifest })?;
+        let is_cut = |name: &String| nodes.get(name).is_some_and(|node| node.subtree.is_some());
+        let has_parts = manifest.disks.keys().any(is_cut);
+        let format = if has_parts { Manifest::FORMAT_WITH_PARTS } else { Manifest::FORMAT };
+        let manifest = serde_json::to_vec_pretty(&Manifest { format, ..manifest })?;
         let manifest_node = self.put_bytes(Manifest::FILE, time, manifest.into()).await?;
         nodes.insert(Manifest::FILE.into(), manifest_node);
 
-        let mut tree_json = serde_json::to_vec(&Tree { nodes: nodes.into_values().collect() })?;
-        tree_json.push(b'\n');
-        let tree = self.put_blob(BlobKind::Tree, tree_json.into()).await?;
-
+        let tree = self.put_tree(&Tree { nodes: nodes.into_values().collect() }).await?;
         self.flush_index().await?;
 
         let mut tags = Vec::from_iter(tags.iter().map(|(key, value)| format!("{key}={}", as_tag(value))));
         tags.push(format!("bytes={bytes}"));
+        tags.push(format!("{BEGAN}={}", self.held.since.get()));
         let snapshot = Snapshot {
             time: timestamp(time),
             tree,

@@ -1,16 +1,23 @@
-//! The room that a store in a folder keeps for its own pruning.
+//! The room that a store keeps for its own pruning.
 //!
-//! Pruning writes a lock and a new index before it removes anything, and a full file system takes neither.
+//! Pruning writes a lock and a new index file before it removes anything, and a full store takes neither.
 //! So backups keep files of padding, which grow in number with the index, and which pruning may remove.
-//! A bucket has none, since its quota need not notice a removal at once.
 
 use crate::Repository;
+use crate::waiting::Wait;
 use std::io::{self, ErrorKind};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 const RESERVE: &str = "reserve";
 const PIECE_BYTES: usize = 256 << 10;
 /// A compressed index has under 100 bytes for a blob with a pack of its own.
 const BLOBS_PER_PIECE: usize = PIECE_BYTES / 128;
+/// Pruning replaces one index file at a time, and these hold the largest.
+const PIECES_MAX: usize = 32;
+/// A bucket's quota may go by a count that is some minutes old.
+const QUOTA_LAG: Duration = Duration::from_secs(15 * 60);
+const QUOTA_PAUSE: Duration = Duration::from_secs(5);
 
 /// True if a write has failed for lack of room.
 pub(crate) fn is_full(error: &anyhow::Error) -> bool {
@@ -21,8 +28,9 @@ pub(crate) fn is_full(error: &anyhow::Error) -> bool {
 impl Repository {
     /// Makes the reserve as large as the index needs it.
     pub(crate) async fn fill_reserve(&self) -> anyhow::Result<()> {
-        let pieces = 1 + self.index.borrow().blob_count() / BLOBS_PER_PIECE;
-        if !self.store.is_folder() || self.reserved.get() >= pieces {
+        let blobs = self.index.borrow().totals().blobs as usize + self.index.borrow().fresh.blob_count();
+        let pieces = PIECES_MAX.min(1 + blobs / BLOBS_PER_PIECE);
+        if self.reserved.get() >= pieces {
             return Ok(());
         }
 
@@ -51,5 +59,33 @@ impl Repository {
             self.store.remove(&format!("{RESERVE}/{name}")).await?;
         }
         Ok(())
+    }
+
+    /// Does work in the room of the reserve. It is repeated while a bucket has not noticed that room yet.
+    pub(crate) async fn when_room_shows<T, F>(&self, work: impl Fn() -> F) -> anyhow::Result<T>
+    where
+        F: Future<Output = anyhow::Result<T>>,
+    {
+        let may_lag = !self.store.is_folder() && !self.keeps_versions();
+        let began = Instant::now();
+        let mut wait = None;
+        loop {
+            match work().await {
+                Err(error) if is_full(&error) && may_lag && began.elapsed() < QUOTA_LAG => {}
+                result => return result,
+            }
+
+            let minutes = QUOTA_LAG.as_secs() / 60;
+            let url = self.store.url();
+            wait.get_or_insert_with(|| {
+                Wait::begin(format!("waiting up to {minutes} minutes for room in {url}"))
+            });
+            sleep(QUOTA_PAUSE.max(began.elapsed() / 4)).await;
+        }
+    }
+
+    /// True if a write has failed for lack of room since the store was opened.
+    pub fn was_full(&self) -> bool {
+        self.store.was_full.get()
     }
 }

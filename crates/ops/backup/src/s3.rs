@@ -1,7 +1,7 @@
 //! The files of a store in an S3 bucket.
 
 use crate::retry::{Failure, Retrier};
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -23,6 +23,9 @@ const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
 /// S3's codes for a request that may succeed when it is repeated, though its status is below 500.
 const TRANSIENT_CODES: [&str; 6] =
     ["RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "SlowDown", "Throttling"];
+/// The codes of Ceph and of MinIO for a bucket that is over its quota.
+const QUOTA_CODES: [&str; 2] = ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded"];
+const DAY: i64 = 86_400;
 /// One response has at most so many bytes.
 const PART_BYTES: u64 = 32 << 20;
 
@@ -38,6 +41,17 @@ pub struct S3Access {
     pub ca: Option<String>,
     /// The bucket's name goes before the server's, and not into the path.
     pub virtual_host: bool,
+}
+
+/// What a bucket with Object Lock gives each new file.
+pub struct DefaultRetention {
+    pub mode: String,
+    pub seconds: i64,
+}
+
+/// True if the login lacks the right to a request.
+pub fn is_denied(error: &anyhow::Error) -> bool {
+    error.downcast_ref().map(io::Error::kind) == Some(ErrorKind::PermissionDenied)
 }
 
 pub struct Bucket {
@@ -79,12 +93,21 @@ fn refusal(answer: &Answer) -> anyhow::Error {
         _ => None,
     };
 
+    let kind = match (answer.status, code.as_deref().unwrap_or_default()) {
+        (507, _) => ErrorKind::StorageFull,
+        (_, code) if QUOTA_CODES.contains(&code) => ErrorKind::QuotaExceeded,
+        (403, "AccessDenied") => ErrorKind::PermissionDenied,
+        _ => ErrorKind::Other,
+    };
+
     let parts = [
         code.map(|code| format!(" {code}")),
         element(answer, "Message").map(|text| format!(": {text}")),
         advice,
     ];
-    anyhow!("the server answers {}{}", answer.status, String::from_iter(parts.into_iter().flatten()))
+    let text =
+        format!("the server answers {}{}", answer.status, String::from_iter(parts.into_iter().flatten()));
+    io::Error::new(kind, text).into()
 }
 
 /// Judges one attempt. A status of 300 or more is a failure, but for those in `expected`.
@@ -198,12 +221,13 @@ impl Bucket {
         Ok(Some(if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() }))
     }
 
-    pub async fn list(&self, folder: &str) -> anyhow::Result<Vec<(String, u64)>> {
+    /// The files whose paths begin so.
+    pub async fn list(&self, start: &str) -> anyhow::Result<Vec<(String, u64)>> {
         let mut all = Vec::new();
         let mut token = None::<String>;
         loop {
             let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
-            action.with_prefix(format!("{}{folder}/", self.prefix));
+            action.with_prefix(format!("{}{start}", self.prefix));
             token.iter().for_each(|token| action.with_continuation_token(token.clone()));
 
             let answer =
@@ -215,6 +239,52 @@ impl Bucket {
                 None => return Ok(all),
                 next => ensure!(std::mem::replace(&mut token, next) != token, "the listing does not advance"),
             }
+        }
+    }
+
+    /// Reads a subresource of a file, or with an empty key of the bucket.
+    async fn get_setting(&self, key: &str, name: &str, expected: &[u16]) -> anyhow::Result<Answer> {
+        let mut action = self.bucket.get_object(Some(&self.credentials), key);
+        action.query_mut().insert(name, "");
+        self.send("GET", &|| action.sign(SIGNATURE_LIFETIME), &[], Bytes::new(), expected).await
+    }
+
+    pub async fn default_retention(&self) -> anyhow::Result<Option<DefaultRetention>> {
+        // A bucket without Object Lock, and a server that knows none.
+        let answer = self.get_setting("", "object-lock", &[400, 404, 405, 501]).await?;
+        let number = |name| element(&answer, name)?.parse::<i32>().ok().filter(|n| *n > 0).map(i64::from);
+
+        let days = number("Days").or(number("Years").map(|years| years * 366));
+        let mode = element(&answer, "Mode").filter(|mode| ["GOVERNANCE", "COMPLIANCE"].contains(&&**mode));
+        Ok(mode.zip(days).map(|(mode, days)| DefaultRetention { mode, seconds: days * DAY }))
+    }
+
+    async fn put_retention(&self, key: &str, mode: &str, until: jiff::Timestamp) -> anyhow::Result<()> {
+        let fields = format!("<Mode>{mode}</Mode><RetainUntilDate>{until}</RetainUntilDate>");
+        let body =
+            format!(r#"<Retention xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{fields}</Retention>"#);
+        let digest = STANDARD.encode(Md5::digest(&body));
+
+        let mut action = self.bucket.put_object(Some(&self.credentials), key);
+        action.query_mut().insert("retention", "");
+        action.headers_mut().insert("content-md5", digest.as_str());
+        let sign = || action.sign(SIGNATURE_LIFETIME);
+        // The file is missing, or behind a delete marker.
+        self.send("PUT", &sign, &[("content-md5", &digest)], body.into(), &[404, 405]).await.map(drop)
+    }
+
+    pub async fn retain(&self, path: &str, mode: &str, until: i64) -> anyhow::Result<()> {
+        let key = format!("{}{path}", self.prefix);
+        let until = jiff::Timestamp::from_second(until)?;
+        let Err(refused) = self.put_retention(&key, mode, until).await else { return Ok(()) };
+
+        // A lock is never shortened, and keeps its mode. The file may have one from an earlier rule.
+        let Ok(present) = self.get_setting(&key, "retention", &[]).await else { return Err(refused) };
+        let end = element(&present, "RetainUntilDate").and_then(|text| text.parse::<jiff::Timestamp>().ok());
+        match element(&present, "Mode") {
+            _ if end >= Some(until) => Ok(()),
+            Some(own) if own != mode => self.put_retention(&key, &own, until).await,
+            _ => Err(refused),
         }
     }
 

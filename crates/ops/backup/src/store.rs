@@ -4,9 +4,11 @@ use crate::folder;
 use crate::limits::{Limits, Pacer};
 use crate::owner::as_owner;
 use crate::repository::LOCKS;
-use crate::s3::{Bucket, S3Access};
+use crate::reserve::is_full;
+use crate::s3::{Bucket, DefaultRetention, S3Access};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use std::cell::Cell;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,9 @@ enum Backend {
     S3(Rc<Bucket>),
 }
 
+#[cfg(test)]
+type OnRead = Rc<dyn Fn(&str) -> anyhow::Result<()>>;
+
 /// Where a repository lies. A file that [`Store::put`] has stored is whole and durable.
 #[derive(Clone)]
 pub struct Store {
@@ -27,12 +32,18 @@ pub struct Store {
     pub(crate) limits: Limits,
     uploads: Rc<Pacer>,
     downloads: Rc<Pacer>,
+    /// The folder for the caches of all stores.
+    pub(crate) cache: Option<PathBuf>,
+    pub(crate) was_full: Rc<Cell<bool>>,
     /// The changes that succeed before all fail, as after a crash.
     #[cfg(test)]
-    pub(crate) changes_left: Rc<std::cell::Cell<u32>>,
+    pub(crate) changes_left: Rc<Cell<u32>>,
     /// The bytes that all files together may have.
     #[cfg(test)]
     pub(crate) capacity: Option<u64>,
+    /// Is told the path of each file that is read or listed, and may fail that.
+    #[cfg(test)]
+    pub(crate) on_read: OnRead,
 }
 
 /// Does blocking work on the store in a folder, with a path in it.
@@ -71,16 +82,26 @@ impl Store {
             limits: Limits::default(),
             uploads: Rc::default(),
             downloads: Rc::default(),
+            cache: None,
+            was_full: Rc::default(),
             #[cfg(test)]
             changes_left: Rc::new(u32::MAX.into()),
             #[cfg(test)]
             capacity: None,
+            #[cfg(test)]
+            on_read: Rc::new(|_| Ok(())),
         })
     }
 
     #[must_use]
     pub fn with_limits(self, limits: Limits) -> Store {
         Store { limits, ..self }
+    }
+
+    /// Without a [folder for its cache](crate::cache_folder), each run reads the whole index into memory.
+    #[must_use]
+    pub fn with_cache(self, cache: Option<PathBuf>) -> Store {
+        Store { cache, ..self }
     }
 
     /// True once a removal has shown that the store keeps a file's former versions.
@@ -121,11 +142,17 @@ impl Store {
             }
             Backend::S3(bucket) => bucket.put(path, bytes).await,
         };
+        if done.as_ref().is_err_and(is_full) {
+            self.was_full.set(true);
+        }
         done.with_context(|| format!("cannot write {}/{path}", self.url))
     }
 
     /// A part of a file, cut off at its end. `None` if there is no such file.
     pub(crate) async fn get(&self, path: &str, range: Range<u64>) -> anyhow::Result<Option<Bytes>> {
+        #[cfg(test)]
+        (self.on_read)(path)?;
+
         let read = match &self.backend {
             Backend::Folder(root) => {
                 in_folder(root, path, move |root, path| folder::get(&root.join(path), range.clone())).await
@@ -143,13 +170,40 @@ impl Store {
 
     /// The name and the bytes of each file below a folder.
     pub(crate) async fn list(&self, folder: &str) -> anyhow::Result<Vec<(String, u64)>> {
+        self.list_from(folder, "").await
+    }
+
+    /// The same for the files whose paths within the folder begin with `start`, which has no slash.
+    pub(crate) async fn list_from(&self, folder: &str, start: &str) -> anyhow::Result<Vec<(String, u64)>> {
+        #[cfg(test)]
+        (self.on_read)(&format!("{folder}/{start}*"))?;
+
         let listed = match &self.backend {
             Backend::Folder(root) => {
-                in_folder(root, folder, |root, path| folder::list(&root.join(path))).await
+                let start = start.to_owned();
+                in_folder(root, folder, move |root, path| folder::list(&root.join(path), &start)).await
             }
-            Backend::S3(bucket) => bucket.list(folder).await,
+            Backend::S3(bucket) => bucket.list(&format!("{folder}/{start}")).await,
         };
         listed.with_context(|| format!("cannot list {}/{folder}", self.url))
+    }
+
+    /// The rule of a bucket's Object Lock. Only a bucket that is known to keep versions is asked.
+    pub(crate) async fn default_retention(&self) -> anyhow::Result<Option<DefaultRetention>> {
+        match &self.backend {
+            Backend::S3(bucket) if bucket.keeps_versions() => {
+                let rule = bucket.default_retention().await;
+                rule.with_context(|| format!("cannot read the Object Lock of {}", self.url))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Keeps a file under Object Lock until at least this time. A missing file is no error.
+    pub(crate) async fn retain(&self, path: &str, mode: &str, until: i64) -> anyhow::Result<()> {
+        let Backend::S3(bucket) = &self.backend else { return Ok(()) };
+        let done = bucket.retain(path, mode, until).await;
+        done.with_context(|| format!("cannot extend the Object Lock of {}/{path}", self.url))
     }
 
     /// A missing file is no error.

@@ -1,5 +1,7 @@
 //! Crashes and damage, on a folder.
 
+mod large_disks;
+mod large_stores;
 mod shared_packs;
 mod trees;
 
@@ -10,21 +12,26 @@ use backup_core::{BlobKind, Id, IndexFile, Item, Kind};
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 use rng::Rng;
+use std::cell::RefCell;
 use std::fs;
 use std::path::Path;
+use std::rc::Rc;
 
 pub(crate) struct Site {
     folder: tempfile::TempDir,
+    cache: tempfile::TempDir,
     password: String,
 }
 
 impl Site {
     pub fn new() -> Site {
-        Site { folder: tempfile::tempdir().unwrap(), password: new_password() }
+        let [folder, cache] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        Site { folder, cache, password: new_password() }
     }
 
     fn store(&self) -> Store {
-        Store::new(self.folder.path().to_str().unwrap(), &S3Access::default()).unwrap()
+        let store = Store::new(self.folder.path().to_str().unwrap(), &S3Access::default()).unwrap();
+        store.with_cache(Some(self.cache.path().to_owned()))
     }
 
     /// As after a crash, whose locks are stale.
@@ -33,12 +40,28 @@ impl Site {
         Repository::open_or_create(self.store(), &self.password).await.unwrap()
     }
 
+    /// With the paths that it reads from now on. That of a listing ends with a star.
+    async fn open_counting(&self) -> (Repository, Rc<RefCell<Vec<String>>>) {
+        let mut repository = self.open().await;
+        let reads: Rc<RefCell<Vec<String>>> = Rc::default();
+        let noted = reads.clone();
+        repository.store.on_read = Rc::new(move |path| {
+            noted.borrow_mut().push(path.to_owned());
+            Ok(())
+        });
+        (repository, reads)
+    }
+
     fn flip(&self, folder: &str, id: Id) {
         let file = self.folder.path().join(path(folder, id));
         let mut bytes = fs::read(&file).unwrap();
         bytes[20] ^= 1;
         fs::write(file, bytes).unwrap();
     }
+}
+
+fn pack_with(repository: &Repository, kind: BlobKind, blob: Id) -> Id {
+    repository.index.borrow().locations(kind, blob).next().unwrap().unwrap().pack
 }
 
 /// Changes a few bytes, drops or repeats a few runs, or makes a number huge.
@@ -144,7 +167,7 @@ async fn damage_is_found_with_the_backups_that_it_hurts_and_the_next_backup_heal
     for names in [["a", "b"], ["b", "c"], ["c", "d"]] {
         all.push(save(&repository, &names).await.unwrap());
     }
-    let (pack, _) = repository.index.borrow().find(BlobKind::Data, Id::of(b"b")).unwrap();
+    let pack = pack_with(&repository, BlobKind::Data, Id::of(b"b"));
     site.flip(DATA, pack);
     let findings = repository.verify().await.unwrap();
     assert!(findings.damage.len() == 1 && findings.damage[0].contains(&pack.to_string()), "{findings:?}");

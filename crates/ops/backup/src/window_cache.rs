@@ -3,8 +3,9 @@
 //! Such a pack is read in windows, and the most recently used ones are kept. Restores read blobs in about the
 //! order in which backups wrote them, so one request serves many files.
 
+use crate::index::Location;
 use crate::repository::{DATA, Repository, path};
-use backup_core::{Blob, Id};
+use backup_core::Id;
 use bytes::Bytes;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -40,12 +41,13 @@ impl WindowCache {
 
 impl Repository {
     /// A blob's encrypted bytes, cut off at the end of its pack. `None` if the pack is missing.
-    pub(crate) async fn sealed_blob(&self, pack: Id, blob: &Blob) -> anyhow::Result<Option<Bytes>> {
+    pub(crate) async fn sealed_blob(&self, location: &Location) -> anyhow::Result<Option<Bytes>> {
+        let Location { pack, blob, is_shared } = *location;
         let path = path(DATA, pack);
         let start = u64::from(blob.offset);
         let end = start + u64::from(blob.length);
 
-        if end - start > WINDOW_BYTES || !self.index.borrow().is_shared(pack) {
+        if end - start > WINDOW_BYTES || !is_shared {
             return self.store.get(&path, start..end).await;
         }
 

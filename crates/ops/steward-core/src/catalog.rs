@@ -99,10 +99,12 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// A copied store has the ids of its original. Of two backups with one id, the first counts.
+    /// Backups of one second keep their order. A copied store has the ids of its original: of two backups
+    /// with one id, the first counts.
     pub fn new(mut backups: Vec<Backup>) -> Catalog {
-        backups.sort_by(|a, b| (Reverse(a.time), &a.id).cmp(&(Reverse(b.time), &b.id)));
-        backups.dedup_by(|later, first| later.id == first.id);
+        let mut seen = BTreeSet::new();
+        backups.retain(|backup| seen.insert(backup.id.clone()));
+        backups.sort_by_key(|backup| Reverse(backup.time));
 
         let mut catalog = Catalog::default();
         for (position, backup) in backups.iter().enumerate() {

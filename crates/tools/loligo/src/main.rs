@@ -226,7 +226,7 @@ fn run() -> anyhow::Result<()> {
         Command::Backup(args) => steward::cli::backup::main(args),
         Command::Snapshot(args) => steward::cli::snapshot::main(args),
         Command::Steward(args) => {
-            heap::give_back_soon();
+            heap::stay_small();
             steward::cli::steward::main(args)
         }
         Command::SupportBundle(args) => steward::bundle::main(args),

@@ -1,19 +1,18 @@
 //! [`DiskServer`]: a backup's disks, each on a Unix socket of its own.
 //!
-//! It holds no lock of the store, since users could keep pruning out for ever by opening one backup after
-//! another. Pruning moves no whole chunk of a disk, and each chunk is checked against its hash. So the worst
-//! that it can do is to fail the reads of a backup that was removed meanwhile.
+//! It locks only its own backup. So pruning spares that, and users cannot keep pruning out by opening one
+//! backup after another.
 
 use super::chunks::{Chunks, DiskReader};
 use super::guestfish::private_folder;
 use super::nbd;
 use super::refusal::Refusal;
 use crate::{Backup, Files, Repository};
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use futures_util::future::try_join_all;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -36,14 +35,34 @@ pub struct DiskServer {
     _folder: TempDir,
 }
 
-/// Reads the index, and a backup's list of files.
-async fn load(repository: &Repository, backup: &Backup) -> anyhow::Result<Files> {
-    repository.load_index().await?;
-    match repository.files(backup).await {
-        Ok(files) if files.nodes.values().all(|node| repository.has_content(node)) => Ok(files),
-        // Pruning may have replaced the index while it was read.
-        _ => repository.reading(repository.files(backup)).await,
+/// The disks' names, and their sockets in the same order.
+type Listening = (Vec<String>, Vec<PathBuf>);
+
+/// Serves until it is dropped, or until a socket fails.
+async fn serve(
+    chunks: Rc<Chunks>,
+    mut files: Files,
+    only: Option<Vec<String>>,
+    folder: &Path,
+    listening: oneshot::Sender<Listening>,
+) -> anyhow::Result<()> {
+    files.nodes.retain(|name, _| files.manifest.disks.contains_key(name));
+    files.nodes.retain(|name, _| only.as_ref().is_none_or(|only| only.contains(name)));
+    ensure!(!files.nodes.is_empty(), Refusal("this backup has no disk".into()));
+
+    let names = files.nodes.keys().cloned().collect();
+    let mut sockets = Vec::new();
+    let mut servers = Vec::new();
+    for node in files.nodes.into_values() {
+        let socket = folder.join(sockets.len().to_string());
+        let listener = UnixListener::bind(&socket).with_context(|| socket.display().to_string())?;
+        std::fs::set_permissions(&socket, Permissions::from_mode(0o600))?;
+        servers.push(nbd::serve(listener, DiskReader::new(chunks.clone(), node)?));
+        sockets.push(socket);
     }
+
+    drop(listening.send((names, sockets)));
+    try_join_all(servers).await.map(drop)
 }
 
 impl DiskServer {
@@ -53,33 +72,29 @@ impl DiskServer {
         backup: Backup,
         only: Option<Vec<String>>,
     ) -> anyhow::Result<(DiskServer, Vec<String>)> {
-        let mut files = load(&repository, &backup).await?;
-        files.nodes.retain(|name, _| files.manifest.disks.contains_key(name));
-        files.nodes.retain(|name, _| only.as_ref().is_none_or(|only| only.contains(name)));
-        ensure!(!files.nodes.is_empty(), Refusal("this backup has no disk".into()));
-
         let folder = private_folder()?;
+        let path = folder.path().to_owned();
         let (report_failure, failure) = watch::channel(String::new());
-        let chunks = Rc::new(Chunks::new(Rc::new(repository), report_failure));
-
-        let names = files.nodes.keys().cloned().collect();
-        let mut sockets = Vec::new();
-        let mut servers = Vec::new();
-        for node in files.nodes.into_values() {
-            let socket = folder.path().join(sockets.len().to_string());
-            let listener = UnixListener::bind(&socket).with_context(|| socket.display().to_string())?;
-            std::fs::set_permissions(&socket, Permissions::from_mode(0o600))?;
-            servers.push(nbd::serve(listener, DiskReader::new(chunks.clone(), node)?));
-            sockets.push(socket);
-        }
-
+        let (report_listening, listening) = oneshot::channel();
         let (stop, stopped) = oneshot::channel();
+
         let task = spawn_local(async move {
-            tokio::select! {
-                ended = try_join_all(servers) => ended.map(drop),
-                _ = stopped => Ok(()),
-            }
+            let repository = Rc::new(repository);
+            let chunks = Rc::new(Chunks::new(repository.clone(), report_failure));
+            let work = async {
+                let files = repository.files(&backup).await?;
+                tokio::select! {
+                    ended = serve(chunks, files, only, &path, report_listening) => ended,
+                    _ = stopped => Ok(()),
+                }
+            };
+            repository.reading_only(&backup, work).await
         });
+
+        let Ok((names, sockets)) = listening.await else {
+            task.await??;
+            bail!("the backup's disks are not served");
+        };
         Ok((DiskServer { sockets, failure, stop, task, _folder: folder }, names))
     }
 

@@ -76,11 +76,13 @@ impl Entry {
     }
 }
 
-/// A folder's content.
+/// A page of a folder's content.
 #[derive(Clone, Debug)]
 pub struct Listing {
-    /// The first [`ENTRIES_MAX`] by name.
+    /// By name, and at most [`ENTRIES_MAX`].
     pub entries: Vec<Entry>,
+    /// Further entries follow these.
+    pub is_truncated: bool,
     /// How many the folder has.
     pub total: usize,
 }
@@ -118,8 +120,19 @@ impl GuestFiles {
         let backup = backup.clone();
         async move {
             let (server, disks) = DiskServer::start(repository, backup, only).await?;
-            let mut guestfish = Guestfish::launch(&server.sockets, server.failure.clone()).await?;
-            let file_systems = file_systems::find(&mut guestfish, &disks).await?;
+            let launch = async {
+                let mut guestfish = Guestfish::launch(&server.sockets, server.failure.clone()).await?;
+                let file_systems = file_systems::find(&mut guestfish, &disks).await?;
+                anyhow::Ok((guestfish, file_systems))
+            };
+            let (guestfish, file_systems) = match launch.await {
+                Ok(launched) => launched,
+                Err(error) => {
+                    // A command that ended now would leave its lock behind.
+                    drop(server.close().await);
+                    return Err(error);
+                }
+            };
 
             let appliance = Arc::new(Mutex::new(Some(guestfish)));
             Ok(GuestFiles(Rc::new(Shared { file_systems, appliance, server })))
@@ -166,10 +179,21 @@ impl GuestFiles {
         async move { Ok(self.find(file_system, path).await?.entry) }.boxed_local()
     }
 
+    /// The first page of a folder.
     pub fn list<'a>(
         &'a self,
         file_system: &'a str,
         path: &'a Path,
+    ) -> LocalBoxFuture<'a, anyhow::Result<Listing>> {
+        self.list_after(file_system, path, OsStr::new(""))
+    }
+
+    /// The page of the entries whose names sort after `marker`.
+    pub fn list_after<'a>(
+        &'a self,
+        file_system: &'a str,
+        path: &'a Path,
+        marker: &'a OsStr,
     ) -> LocalBoxFuture<'a, anyhow::Result<Listing>> {
         async move {
             let mut found = self.find(file_system, path).await?;
@@ -180,14 +204,15 @@ impl GuestFiles {
             let mut names = Vec::from_iter(names.split(|byte| *byte == 0).filter(|name| !name.is_empty()));
             names.sort_unstable();
 
+            let rest = &names[names.partition_point(|name| *name <= marker.as_bytes())..];
             let mut entries = Vec::new();
-            for name in names.iter().take(ENTRIES_MAX) {
+            for name in rest.iter().take(ENTRIES_MAX) {
                 let path = [&found.path[..], b"/", name].concat();
                 let stat = guestfish.try_text("lstatns", &[&path]).await?.unwrap_or_default();
                 entries.push(Entry::parse(OsStr::from_bytes(name), &stat));
             }
 
-            Ok(Listing { entries, total: names.len() })
+            Ok(Listing { entries, is_truncated: rest.len() > ENTRIES_MAX, total: names.len() })
         }
         .boxed_local()
     }

@@ -90,7 +90,7 @@ async fn after_any_bytes_the_server_gives_each_range_within_the_disk_and_refuses
 }
 
 #[tokio::test]
-async fn an_open_backup_lets_pruning_in_and_is_readable_until_it_is_removed() {
+async fn an_open_backup_lets_pruning_in_and_is_readable_until_it_is_closed() {
     let test = async {
         let site = Site::new();
         let pruner = site.open().await;
@@ -100,9 +100,11 @@ async fn an_open_backup_lets_pruning_in_and_is_readable_until_it_is_removed() {
         assert_eq!(read(&server, 0, 100).await.unwrap(), disk[..100]);
 
         pruner.forget(backup.id).await.unwrap();
+        assert_eq!(pruner.prune_unless_busy().await.unwrap(), Some(0));
+        assert_eq!(read(&server, CHUNK_BYTES, 100).await.unwrap(), disk[CHUNK_BYTES as usize..][..100]);
+
+        server.close().await.unwrap();
         assert!(pruner.prune_unless_busy().await.unwrap() > Some(DISK_BYTES));
-        assert_eq!(read(&server, CHUNK_BYTES, 100).await, Err(EIO));
-        assert!(server.failure.borrow().contains("is missing"));
     };
     LocalSet::new().run_until(test).await;
 }
@@ -114,6 +116,7 @@ async fn a_client_that_has_left_fails_no_read_once_the_server_is_idle() {
         let pruner = site.open().await;
         let (server, backup, _) = serve(&site).await;
         pruner.forget(backup.id).await.unwrap();
+        pruner.unlock(true).await.unwrap();
         pruner.prune().await.unwrap();
 
         let mut former = UnixStream::connect(&server.sockets[0]).await.unwrap();
@@ -122,6 +125,7 @@ async fn a_client_that_has_left_fails_no_read_once_the_server_is_idle() {
 
         server.await_idle().await.unwrap();
         assert!(server.failure.borrow().contains("is missing"), "its failure is still to come");
+        assert_eq!(read(&server, 0, 100).await, Err(EIO));
     };
     LocalSet::new().run_until(test).await;
 }

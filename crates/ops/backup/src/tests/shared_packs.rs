@@ -41,7 +41,7 @@ async fn stored_bytes(repository: &Repository) -> u64 {
 }
 
 fn pack_of(repository: &Repository, number: u32) -> Id {
-    repository.index.borrow().find(BlobKind::Data, Id::of(&content(number))).unwrap().0
+    super::pack_with(repository, BlobKind::Data, Id::of(&content(number)))
 }
 
 #[tokio::test]

@@ -2,7 +2,8 @@
 //! lost and truncated packs, requests that fail, and kills between any two changes.
 //!
 //! The decisions are those of the real cores. The store and RBD are models, and the jobs here call the cores
-//! in the order in which the shells do.
+//! in the order in which the shells do. Each disk stands for one part of a large one, and two machines, each
+//! with a cache of its own, take turns.
 //!
 //! What must hold:
 //! - A backup that succeeds has its disks' bytes, in packs that the store has.
@@ -17,8 +18,9 @@ mod rbd;
 mod store;
 
 use crate::expiry::{Policy, expired_backups, is_obsolete_snapshot};
+use backup_core::prune::{Sweep, Used};
 use backup_core::restore::{Outcome, Step};
-use backup_core::{BlobKind, CHUNK_BYTES, Id, Index, Node, chunks, prune, swap};
+use backup_core::{BlobKind, CHUNK_BYTES, Id, Index, Known, Node, Pack, chunks, survey, swap};
 use rbd::{Image, Pool, USERS_SNAPSHOT};
 use rng::Rng;
 use schedule::{Calendar, Counting, Retention, Span, TimeZone};
@@ -44,6 +46,10 @@ enum Bug {
     TrustIndex,
     /// Only the chunks that a backup reads are checked against that listing.
     TrustParent,
+    /// An unchanged part that was once whole is taken over although a pack was lost since.
+    TrustKnownAfterLoss,
+    /// The same although another machine's pruning has taken the lost pack out of the index.
+    TrustKnownAfterPruning,
     /// A restore writes into the disk itself.
     OverwriteBeforeWhole,
     /// A restore swaps its staging images in although one could not be filled.
@@ -74,6 +80,10 @@ struct World {
     /// The chance in a thousand that a request of the present job meets a fault.
     fault_rate: u64,
     store: Store,
+    /// What the machine that runs the present job knows of the store, and what the other one does.
+    known: [Known; 2],
+    /// The index files that have ever been listed. Only a planted bug uses them.
+    former_index_files: BTreeSet<Id>,
     pool: Pool,
     /// What each disk may hold now.
     allowed: BTreeMap<String, Vec<Content>>,
@@ -84,6 +94,11 @@ struct World {
 
 fn disk_name(server: usize, disk: usize) -> String {
     format!("server{server}-disk{disk}")
+}
+
+/// It stands for the tree of a part with these chunks.
+fn tree_id(chunks: &[Id]) -> Id {
+    Id::of(&Vec::from_iter(chunks.iter().map(|id| id.0[0])))
 }
 
 impl World {
@@ -100,6 +115,8 @@ impl World {
             bug,
             fault_rate: 0,
             store: Store::default(),
+            known: Default::default(),
+            former_index_files: BTreeSet::new(),
             pool,
             allowed,
             formers: BTreeSet::new(),
@@ -133,13 +150,30 @@ impl World {
         Ok(())
     }
 
-    fn load_index(&mut self) -> Result<Index, Stop> {
+    fn find_lost(&mut self) -> Result<BTreeSet<Id>, Stop> {
         self.request()?;
-        let mut index = self.store.index();
-        if self.bug != Some(Bug::TrustIndex) {
-            index.drop_lost(&self.store.listing());
+        let listing = self.store.listing();
+        let is_lost = |pack: &&Pack| survey::is_lost(pack.file_bytes(), listing.get(&pack.id).copied());
+        let lost = self.store.indexed_packs().filter(is_lost).map(|pack| pack.id);
+        Ok(lost.filter(|_| self.bug != Some(Bug::TrustIndex)).collect())
+    }
+
+    fn load_index(&mut self) -> Result<Index, Stop> {
+        let lost = self.find_lost()?;
+        Ok(self.store.index(&lost))
+    }
+
+    /// What still holds of this machine's findings.
+    fn load_known(&mut self, lost: &BTreeSet<Id>) -> Known {
+        let mut files = self.store.index_file_ids();
+        if self.bug == Some(Bug::TrustKnownAfterPruning) {
+            self.former_index_files.append(&mut files);
+            files.clone_from(&self.former_index_files);
         }
-        Ok(index)
+
+        let none = BTreeSet::new();
+        let lost = if self.bug == Some(Bug::TrustKnownAfterLoss) { &none } else { lost };
+        self.known[0].clone().carried_over(files, lost)
     }
 
     fn guest_writes(&mut self) {
@@ -157,6 +191,7 @@ impl World {
         snapshot: &str,
         earlier: Option<&SavedDisk>,
         index: &mut Index,
+        findings: &mut Known,
     ) -> Result<SavedDisk, Stop> {
         let image_id = self.pool.look_up(name).opens.ok_or(Stop::Failed)?;
         let Image { content, snapshots } = self.pool.open(name).ok_or(Stop::Failed)?.clone();
@@ -166,10 +201,12 @@ impl World {
         if let Some(earlier) = earlier.filter(|earlier| earlier.image_id == image_id)
             && let Some(base) = snapshots.get(&earlier.snapshot)
         {
-            let trusted = if self.bug == Some(Bug::TrustParent) { self.store.index() } else { index.clone() };
-            known = chunks::inherited(&earlier.node, size, &trusted);
-            for n in (0..CHUNKS).filter(|n| base[*n] != content[*n]) {
-                known[n] = None;
+            let ignores_loss = self.bug == Some(Bug::TrustParent);
+            let trusted = if ignores_loss { self.store.index(&BTreeSet::new()) } else { index.clone() };
+            let is_whole = findings.whole_disks.remove(&tree_id(&earlier.node.content));
+            let is_stored = |id| is_whole || trusted.find(BlobKind::Data, id).is_some();
+            for n in (0..CHUNKS).filter(|n| base[*n] == content[*n]) {
+                known[n] = chunks::inherited(&earlier.node.content, size, size, n, is_stored);
             }
         }
 
@@ -188,12 +225,15 @@ impl World {
             index.add(self.store.put_pack(chunks.to_vec(), self.rng.next_u64()));
         }
 
+        findings.whole_disks.insert(tree_id(&ids));
         let node = Node::file(name, Default::default(), size, ids);
         Ok(SavedDisk { node, image_id, snapshot: snapshot.to_owned(), content })
     }
 
     fn save_server(&mut self, server: usize, time: i64, snapshot: &str) -> Result<(), Stop> {
-        let mut index = self.load_index()?;
+        let lost = self.find_lost()?;
+        let mut index = self.store.index(&lost);
+        let mut known = self.load_known(&lost);
         let earlier = self.store.backups.iter().rfind(|backup| backup.server == server).cloned();
 
         let mut disks = Vec::new();
@@ -202,17 +242,22 @@ impl World {
             self.request()?;
             let image = self.pool.open_mut(&name).ok_or(Stop::Failed)?;
             image.snapshots.insert(snapshot.to_owned(), image.content);
-            disks.push(self.save_disk(&name, snapshot, earlier.as_ref().map(|b| &b.disks[n]), &mut index)?);
+            let earlier = earlier.as_ref().map(|backup| &backup.disks[n]);
+            disks.push(self.save_disk(&name, snapshot, earlier, &mut index, &mut known)?);
         }
 
         self.request()?;
-        let stored = self.store.index();
-        self.store.index_files.push(index.packs().filter(|pack| !stored.has_pack(pack.id)).collect());
+        let stored = self.store.index(&BTreeSet::new());
+        let file =
+            self.store.put_index_file(index.packs().filter(|pack| !stored.has_pack(pack.id)).collect());
+        known.add_index_file(file);
+        self.former_index_files.insert(file);
 
         self.request()?;
         let backup = Backup { server, time, disks };
         self.require(self.store.is_whole(&backup), "a backup has succeeded, and cannot be restored");
         self.store.backups.push(backup);
+        self.known[0] = known;
         Ok(())
     }
 
@@ -279,58 +324,75 @@ impl World {
             );
             self.store.backups.remove(n);
         }
-        self.prune()
+        // Mostly it is not due.
+        if self.rng.one_in(2) { self.prune() } else { Ok(()) }
     }
 
     fn prune(&mut self) -> Result<(), Stop> {
-        let index = self.load_index()?;
+        let lost = self.find_lost()?;
+        let mut used = Used::default();
         let disks = self.store.backups.iter().flat_map(|backup| &backup.disks);
-        let used = disks.flat_map(|disk| &disk.node.content).map(|id| (BlobKind::Data, *id)).collect();
-        self.remove_packs(prune::plan(&index, &used, &BTreeSet::new(), self.store.listing()))?;
-
-        let index = self.load_index()?;
-        let copied = self.copy_sparse_packs(&index, &used)?;
-        if copied.is_empty() {
-            return Ok(());
+        for id in disks.flat_map(|disk| &disk.node.content) {
+            used.add(BlobKind::Data, *id);
         }
+        self.sweep(Sweep::new(&mut used, &lost, &BTreeSet::new()))?;
 
-        let trusted = self.store.index();
+        let index = self.store.index(&BTreeSet::new());
+        let sparse = Vec::from_iter(index.packs().filter(|pack| used.is_sparse(pack)));
+        let mut copies = self.copy_packs(&sparse, &index, &used)?;
+        let Some(newest_copy) = copies.last() else { return Ok(()) };
+
         if self.rng.one_in(3) {
-            let newest_copy = self.store.index_files[self.store.index_files.len() - 1][0].id;
-            self.store.remove_pack(newest_copy);
+            self.store.remove_pack(newest_copy.id);
         }
-        let index = if self.bug == Some(Bug::TrustCopy) { trusted } else { self.load_index()? };
-        self.remove_packs(prune::plan(&index, &used, &copied, self.store.listing()))
+        if self.bug != Some(Bug::TrustCopy) {
+            let listing = self.store.listing();
+            copies.retain(|pack| !survey::is_lost(pack.file_bytes(), listing.get(&pack.id).copied()));
+        }
+        let replaced = used.replaced(&sparse, &copies);
+        self.sweep(Sweep::new(&mut used, &BTreeSet::new(), &replaced))
     }
 
-    fn copy_sparse_packs(&mut self, index: &Index, used: &prune::Blobs) -> Result<BTreeSet<Id>, Stop> {
-        let mut copied = BTreeSet::new();
-        for pack in prune::sparse_packs(index, used) {
+    fn copy_packs(&mut self, sparse: &[Pack], index: &Index, used: &Used) -> Result<Vec<Pack>, Stop> {
+        let mut copies = Vec::new();
+        for pack in sparse {
             self.request()?;
-            let chunks = prune::used_in(&pack, used).map(|blob| self.store.read(index, blob.id));
+            let chunks = used.blobs_in(pack).map(|blob| self.store.read(index, blob.id));
             let Some(chunks) = chunks.collect() else { continue };
             let copy = self.store.put_pack(chunks, self.rng.next_u64());
 
             self.request()?;
-            self.store.index_files.push(vec![copy]);
-            copied.insert(pack.id);
+            self.store.put_index_file(vec![copy.clone()]);
+            copies.push(copy);
         }
-        Ok(copied)
+        Ok(copies)
     }
 
-    fn remove_packs(&mut self, plan: prune::Plan) -> Result<(), Stop> {
+    /// It replaces a few index files at a time, and leaves some alone that lose no entry.
+    fn sweep(&mut self, mut sweep: Sweep<'_>) -> Result<(), Stop> {
         let whole = self.store.count_whole();
-        let old_files = self.store.index_files.len();
-        self.request()?;
-        self.store.index_files.push(plan.kept);
-        for _ in 0..old_files {
+        let mut files = self.store.index_files.clone();
+        files.sort_by_cached_key(|_| self.rng.next_u64());
+
+        for batch in files.chunks(*self.rng.pick(&[1, 2, 100])) {
+            let entries = Vec::from_iter(batch.iter().flat_map(|(_, packs)| packs));
+            let kept = Vec::from_iter(entries.iter().copied().filter(|pack| sweep.keeps(pack)).cloned());
+            if kept.len() == entries.len() && self.rng.one_in(2) {
+                continue;
+            }
+
             self.request()?;
-            self.store.index_files.remove(0);
-            self.require(self.store.count_whole() == whole, "a new index has harmed a backup");
+            self.store.put_index_file(kept);
+            for (source, _) in batch {
+                self.request()?;
+                self.store.index_files.retain(|(id, _)| id != source);
+                self.require(self.store.count_whole() == whole, "a new index has harmed a backup");
+            }
         }
-        for id in plan.removed.keys() {
+
+        for id in self.store.listing().into_keys().filter(|id| sweep.removes(*id)) {
             self.request()?;
-            self.store.remove_pack(*id);
+            self.store.remove_pack(id);
             self.require(self.store.count_whole() == whole, "pruning has harmed a backup");
         }
         Ok(())
@@ -453,10 +515,15 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
     let mut world = World::new(seed, bug);
     for time in 0..ROUNDS {
         world.fault_rate = *world.rng.pick(&[0, 20, 60]);
-        match world.rng.below(8) {
+        if world.rng.one_in(4) {
+            world.known.swap(0, 1);
+        }
+
+        match world.rng.below(9) {
             0..3 => world.guest_writes(),
             3..5 => _ = world.run_schedule(time),
             5 => world.store.damage(&mut world.rng),
+            6 => _ = world.prune(),
             _ => world.restore_any(),
         }
 
@@ -478,6 +545,8 @@ fn each_planted_bug_is_found() {
     for (bug, invariant) in [
         (Bug::TrustIndex, "cannot be restored"),
         (Bug::TrustParent, "cannot be restored"),
+        (Bug::TrustKnownAfterLoss, "cannot be restored"),
+        (Bug::TrustKnownAfterPruning, "cannot be restored"),
         (Bug::OverwriteBeforeWhole, "neither as it was"),
         (Bug::SwapAfterFailure, "neither as it was"),
         (Bug::DiscardLiveStaging, "neither as it was"),

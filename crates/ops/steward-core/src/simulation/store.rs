@@ -2,7 +2,7 @@
 
 use backup_core::{Blob, BlobKind, Id, Index, Node, Pack};
 use rng::Rng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub fn blob_id(chunk: u8) -> Id {
     Id([chunk; 32])
@@ -33,7 +33,9 @@ struct PackFile {
 #[derive(Default)]
 pub struct Store {
     packs: BTreeMap<Id, PackFile>,
-    pub index_files: Vec<Vec<Pack>>,
+    /// Oldest first.
+    pub index_files: Vec<(Id, Vec<Pack>)>,
+    index_files_made: u64,
     /// Oldest first.
     pub backups: Vec<Backup>,
 }
@@ -53,6 +55,21 @@ impl Store {
 
         self.packs.insert(id, PackFile { chunks, bytes: pack.file_bytes(), is_truncated: false });
         pack
+    }
+
+    pub fn put_index_file(&mut self, packs: Vec<Pack>) -> Id {
+        self.index_files_made += 1;
+        let id = Id::of(&self.index_files_made.to_le_bytes());
+        self.index_files.push((id, packs));
+        id
+    }
+
+    pub fn index_file_ids(&self) -> BTreeSet<Id> {
+        self.index_files.iter().map(|(id, _)| *id).collect()
+    }
+
+    pub fn indexed_packs(&self) -> impl Iterator<Item = &Pack> {
+        self.index_files.iter().flat_map(|(_, packs)| packs)
     }
 
     pub fn remove_pack(&mut self, id: Id) {
@@ -77,10 +94,10 @@ impl Store {
         self.packs.iter().map(|(id, file)| (*id, file.bytes)).collect()
     }
 
-    /// What the index files say.
-    pub fn index(&self) -> Index {
+    /// What the index files say of all packs but the `lost` ones.
+    pub fn index(&self, lost: &BTreeSet<Id>) -> Index {
         let mut index = Index::default();
-        for pack in self.index_files.iter().flatten() {
+        for pack in self.indexed_packs().filter(|pack| !lost.contains(&pack.id)) {
             index.add(pack.clone());
         }
         index
@@ -98,9 +115,7 @@ impl Store {
     /// True if it names its disks' chunks, and an index file leads to a sound copy of each. No core has a
     /// part in this judgement.
     pub fn is_whole(&self, backup: &Backup) -> bool {
-        let is_stored = |chunk: u8| {
-            self.index_files.iter().flatten().any(|pack| self.read_pack(pack.id).contains(&chunk))
-        };
+        let is_stored = |chunk: u8| self.indexed_packs().any(|pack| self.read_pack(pack.id).contains(&chunk));
         backup.disks.iter().all(|disk| {
             disk.node.content == disk.content.map(blob_id) && disk.content.into_iter().all(is_stored)
         })

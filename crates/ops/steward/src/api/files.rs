@@ -46,15 +46,21 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b
 pub struct Location {
     device: String,
     path: PathBuf,
+    /// A listing begins after this name.
+    marker: OsString,
 }
 
 impl Location {
-    /// A path is any bytes, so it is not read as the query's other values are.
+    /// A path or a name is any bytes, so it is not read as the query's other values are.
     pub fn of(request: &Request) -> Result<Location, Fault> {
         let device = request.query("device").ok_or_else(|| Fault::bad_request("'device' is missing."))?;
-        let escaped = request.query.split('&').filter_map(|pair| pair.strip_prefix("path=")).next_back();
-        let bytes = percent_decode_str(&escaped.unwrap_or("/").replace('+', " ")).collect();
-        Ok(Location { device, path: OsString::from_vec(bytes).into() })
+        let raw = |key: &str| {
+            let escaped = request.query.split('&').filter_map(|pair| pair.strip_prefix(key)).next_back()?;
+            Some(OsString::from_vec(percent_decode_str(&escaped.replace('+', " ")).collect()))
+        };
+
+        let path = raw("path=").unwrap_or("/".into()).into();
+        Ok(Location { device, path, marker: raw("marker=").unwrap_or_default() })
     }
 }
 
@@ -198,7 +204,7 @@ async fn begin_download(
     location: &Location,
     found: Found,
 ) -> anyhow::Result<(Answer, u64, Download)> {
-    let Location { device, path } = location;
+    let Location { device, path, .. } = location;
     let mut name =
         path.file_name().map_or_else(|| device.replace('/', "-"), |name| name.to_string_lossy().into_owned());
     let (length, download) = if found.kind == EntryKind::Folder {
@@ -300,7 +306,8 @@ impl Files {
         session.listings.borrow_mut().push_front((location.clone(), pending.clone()));
 
         spawn_local(async move {
-            let listing = session.finish(files.list(&location.device, &location.path).await);
+            let Location { device, path, marker } = &location;
+            let listing = session.finish(files.list_after(device, path, marker).await);
             result.send_replace(Some(listing.map(|listing| {
                 let entries = listing.entries.into_iter().map(entry).collect();
                 Rc::new(Entries { entries, total: listing.total as u64 })
@@ -320,7 +327,7 @@ impl Files {
         let Some(files) = poll(session.files.clone(), caller).await? else { return Ok(None) };
         session.check_room()?;
 
-        let Location { device, path } = &location;
+        let Location { device, path, .. } = &location;
         tracing::info!(
             "user {} fetches {path:?} on {device:?} of backup {:.8}",
             caller.rights.user_id,

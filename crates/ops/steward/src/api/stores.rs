@@ -11,6 +11,7 @@ use backup_core::{Id, Kind};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -39,11 +40,17 @@ enum Health {
     Failed(String),
 }
 
+struct Entry {
+    listed: backup_api::Backup,
+    /// It orders the backups of one second.
+    began: Option<u64>,
+}
+
 struct Store {
     name: String,
     settings: StoreSettings,
     /// `None` for a snapshot that is of no server or volume, or cannot be read.
-    entries: RefCell<BTreeMap<Id, Option<backup_api::Backup>>>,
+    entries: RefCell<BTreeMap<Id, Option<Entry>>>,
     health: RefCell<Health>,
     listed_at: Cell<Option<Timestamp>>,
     /// Set while the store is asked for its listing.
@@ -55,7 +62,7 @@ struct Store {
     catalog: Rc<RefCell<Option<Rc<Catalog>>>>,
 }
 
-fn entry(store: &str, backup: &Backup, contents: Contents) -> backup_api::Backup {
+fn entry(store: &str, backup: &Backup, contents: Contents) -> Entry {
     let server = (backup.item.kind == Kind::Server).then(|| Item {
         kind: backup_api::Kind::Server,
         id: backup.item.id.clone(),
@@ -63,18 +70,19 @@ fn entry(store: &str, backup: &Backup, contents: Contents) -> backup_api::Backup
         project_id: contents.project,
     });
 
-    backup_api::Backup {
+    let listed = backup_api::Backup {
         id: backup.id.to_string(),
         store: store.to_owned(),
         time: backup.snapshot.time,
         schedule: backup.schedule().to_owned(),
         server,
         disks: contents.disks,
-    }
+    };
+    Entry { listed, began: backup.began() }
 }
 
 impl Store {
-    fn insert(&self, id: Id, entry: Option<backup_api::Backup>) {
+    fn insert(&self, id: Id, entry: Option<Entry>) {
         self.entries.borrow_mut().insert(id, entry);
         self.catalog.take();
     }
@@ -268,9 +276,12 @@ impl Stores {
 
             let mut backups = Vec::new();
             for store in stores {
-                backups.extend(store.entries.borrow().values().flatten().cloned());
+                let entries = store.entries.borrow();
+                backups.extend(entries.values().flatten().map(|entry| (entry.began, entry.listed.clone())));
             }
-            Rc::new(Catalog::new(backups))
+
+            backups.sort_by_key(|(began, _)| Reverse(*began));
+            Rc::new(Catalog::new(backups.into_iter().map(|(_, listed)| listed).collect()))
         };
         self.catalog.borrow_mut().get_or_insert_with(build).clone()
     }

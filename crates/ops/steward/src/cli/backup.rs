@@ -460,6 +460,9 @@ pub(super) async fn dump(
 
 async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) -> anyhow::Result<()> {
     let backup = find(repository, &repository.backups().await?, &args.backup).await?;
+    if args.dry_run {
+        repository.list_all_packs();
+    }
     let dir = &cluster.ceph.dir;
     let cluster = cluster.connect().await?;
     let report = &Report::new(args.output);
@@ -513,6 +516,9 @@ pub(super) async fn restore_all(
         None => None,
     };
     let records = whole_run(&all, named.as_ref())?;
+    if is_dry_run {
+        repository.list_all_packs();
+    }
 
     let restorer = Restorer { repository, cluster: &cluster, is_dry_run, report };
     repository.reading(restorer.whole(&all, records, deployed)).await?;

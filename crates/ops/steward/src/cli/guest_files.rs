@@ -150,15 +150,15 @@ async fn list(
         return list_entries(&[entry], format);
     }
 
-    let listing = files.list(&device, path).await?;
-    list_entries(&listing.entries, format)?;
-    ensure!(
-        listing.entries.len() == listing.total,
-        "these are the first {} of {} entries. `loligo backup files get` fetches all",
-        listing.entries.len(),
-        listing.total
-    );
-    Ok(())
+    let mut entries: Vec<Entry> = Vec::new();
+    loop {
+        let marker = entries.last().map(|last| last.name.clone()).unwrap_or_default();
+        let page = files.list_after(&device, path, &marker).await?;
+        entries.extend(page.entries);
+        if !page.is_truncated {
+            return list_entries(&entries, format);
+        }
+    }
 }
 
 /// Returns the bytes that it wrote.

@@ -132,7 +132,7 @@ pub async fn release(
     spared: &BTreeSet<(&str, &str)>,
 ) -> anyhow::Result<()> {
     let prefix = snapshot_prefix(repository, backup.schedule());
-    let files = repository.files(backup).await?;
+    let files = repository.outline(backup).await?;
 
     for disk in files.manifest.disks.values() {
         let location = (disk.pool.as_str(), disk.image.as_str());
@@ -265,7 +265,7 @@ impl<'a> Saver<'a> {
 
         // If the last backup cannot be read, this one only takes longer.
         let earlier = match last {
-            Some(last) => self.repository.files(last).await.unwrap_or_default(),
+            Some(last) => self.repository.outline(last).await.unwrap_or_default(),
             None => Files::default(),
         };
         if item.kind == Kind::Image {
@@ -416,7 +416,7 @@ pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyho
 
     // Pruning needs the exclusive lock, so it comes after ours is released.
     if summary.removed > 0 {
-        match repository.prune_unless_busy().await {
+        match repository.prune_if_due().await {
             Ok(Some(_)) => {}
             Ok(None) => summary.notes.push("the store was busy, and is pruned by a later run".into()),
             Err(error) => summary.fail("pruning", &error),

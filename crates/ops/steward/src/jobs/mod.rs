@@ -12,6 +12,7 @@ mod trees;
 pub use run::{Run, RunSummary, store, zone};
 
 use crate::cluster::{Cluster, ClusterArgs};
+use backup::maintenance::Extension;
 use backup::{Repository, WaitStatus, size};
 use levels::{Level, StorageLevel};
 use steward_core::{Check, Job, MANUAL, Outcome};
@@ -66,17 +67,24 @@ pub async fn verify(repository: &Repository) -> anyhow::Result<(Outcome, Vec<Str
     let hurt = findings.hurt.iter().map(|(id, what)| format!("backup {} is hurt: {what}", id.short()));
     let lines: Vec<String> = findings.damage.iter().cloned().chain(hurt).collect();
     let ids = Vec::from_iter(findings.hurt.keys().map(|id| id.short())).join(" ");
-    let summary = match (findings.damage.len(), findings.hurt.len()) {
+    let mut summary = match (findings.damage.len(), findings.hurt.len()) {
         (0, 0) => format!("{} backups are whole; {} were read", findings.backups, size(findings.bytes)),
         (files, 0) => format!("{files} files are damaged, and no backup is hurt"),
         (files, hurt) => format!("{files} files are damaged, and {hurt} backups are hurt: {ids}"),
     };
+    if findings.earlier_bytes > 0 {
+        summary += &format!("; it has gone on from {}", size(findings.earlier_bytes));
+    }
     Ok((Outcome { is_ok: lines.is_empty(), summary, ..Outcome::default() }, lines))
 }
 
 /// Fails while the store has a backup that it lacks data for. It reads no disk's data.
 async fn check_complete(repository: &Repository) -> anyhow::Result<()> {
     const NAMED_MAX: usize = 5;
+
+    if repository.is_known_whole() {
+        return Ok(());
+    }
 
     let hurt = repository.incomplete_backups().await?;
     let ids = Vec::from_iter(hurt.iter().take(NAMED_MAX).map(|id| id.short())).join(" ");
@@ -103,25 +111,55 @@ pub async fn prune(repository: &Repository) -> anyhow::Result<Outcome> {
     })
 }
 
+/// Keeps what the new backups need under the bucket's Object Lock, if it has one.
+async fn extend_object_lock(repository: &Repository, summary: &mut RunSummary) {
+    const DENIED: &str = "Object Lock is not extended: the store's login needs \
+        s3:GetBucketObjectLockConfiguration, s3:GetObjectRetention and s3:PutObjectRetention";
+
+    match Box::pin(repository.extend_object_lock()).await {
+        Ok(Extension::NoLock | Extension::Until(_)) => {}
+        Ok(Extension::Denied) => summary.notes.push(DENIED.into()),
+        Err(error) => summary.fail("Object Lock", &error),
+    }
+}
+
 impl Run {
+    async fn back_up(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
+        let repository = self.repository().await?;
+        if cluster.level().await.is_ok_and(|level| level >= StorageLevel::V5.number()) {
+            repository.cut_large_disks();
+        }
+
+        let is_scheduled = self.name != MANUAL;
+        let ran = backups::run(self, cluster, &repository).await;
+
+        // Expired data may still wait for its pruning, and a run that saves nothing would never get to that.
+        if is_scheduled && repository.was_full() {
+            match Box::pin(repository.prune_unless_busy()).await {
+                Ok(freed) => {
+                    tracing::info!("the store is full, and pruning frees {}", size(freed.unwrap_or(0)))
+                }
+                Err(error) => tracing::warn!("the store is full, and is not pruned: {error:#}"),
+            }
+        }
+
+        let (mut summary, read) = ran?;
+        if summary.made > 0 {
+            extend_object_lock(&repository, &mut summary).await;
+        }
+
+        // A schedule's failure is an alert. The status of `backup create` is about its own backups.
+        if is_scheduled && let Err(e) = check_complete(&repository).await {
+            summary.fail("the store", &e);
+        }
+        Ok(summary
+            .outcome("backup", &format!(", {} read, {} stored", size(read), size(repository.written()))))
+    }
+
     pub async fn execute(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
         Ok(match self.schedule().job {
             Job::Snapshot => snapshots::run(self, cluster).await?.outcome("snapshot", ""),
-            Job::Backup => {
-                let repository = self.repository().await?;
-                let (mut summary, read) = backups::run(self, cluster, &repository).await?;
-
-                // A schedule's failure is an alert. The status of `backup create` is about its own backups.
-                if self.name != MANUAL
-                    && let Err(e) = check_complete(&repository).await
-                {
-                    summary.fail("the store", &e);
-                }
-                summary.outcome(
-                    "backup",
-                    &format!(", {} read, {} stored", size(read), size(repository.written())),
-                )
-            }
+            Job::Backup => self.back_up(cluster).await?,
             Job::Verify => {
                 let (outcome, lines) = verify(&self.repository().await?).await?;
                 lines.iter().for_each(|line| tracing::warn!("{line}"));

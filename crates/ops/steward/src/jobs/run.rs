@@ -41,7 +41,8 @@ pub fn store(settings: &StoreSettings, dir: &Path) -> anyhow::Result<Store> {
         upload: settings.upload_limit.map(Rate::bytes_per_second),
         download: settings.download_limit.map(Rate::bytes_per_second),
     };
-    Ok(Store::new(&url, &S3Access { access_key, secret_key, region, ca, virtual_host })?.with_limits(limits))
+    let store = Store::new(&url, &S3Access { access_key, secret_key, region, ca, virtual_host })?;
+    Ok(store.with_limits(limits).with_cache(backup::cache_folder(dir)))
 }
 
 /// What a run has done so far. One item's failure holds no other up.

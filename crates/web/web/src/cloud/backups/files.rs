@@ -14,6 +14,10 @@ use std::time::Duration;
 
 /// The segments before a file system: `dashboard/backups/stored/ID/files`.
 const PREFIX_SEGMENTS: usize = 5;
+/// A last segment that begins with an escaped slash is no name. The listing begins after the name behind it.
+const AFTER: &str = "%2F";
+/// The API's longest page.
+const ENTRIES_MAX: usize = 10_000;
 const POLL: Live = Live::Every(Duration::from_secs(1));
 const OPENING: &str =
     "The backup's disks are being opened. That takes some seconds, or a minute on a slow host.";
@@ -140,8 +144,13 @@ fn entry_row(folder: &Location<'_>, entry: &Entry) -> Row {
 }
 
 async fn folder_page(s: &Session, visit: &Visit, folder: &Location<'_>, has_siblings: bool) -> Outcome {
+    let mut folder = folder.clone();
+    let marker = folder.names.pop_if(|last| last.starts_with(AFTER)).unwrap_or_default();
+    let marker = marker.strip_prefix(AFTER).unwrap_or_default();
+    let call = format!("{}&marker={marker}", folder.call("entries"));
+
     let mut page = folder.page(folder.path());
-    let Some(Entries { mut entries, total }) = client::poll(s, &folder.call("entries")).await? else {
+    let Some(Entries { mut entries, total }) = client::poll(s, &call).await? else {
         return waiting(page, "The folder is being read, or waits for a download from the same backup.");
     };
 
@@ -157,11 +166,20 @@ async fn folder_page(s: &Session, visit: &Visit, folder: &Location<'_>, has_sibl
     );
     if total > entries.len() as u64 {
         let text = format!(
-            "Only the first {} of {} entries are listed. The tar has all.",
+            "This page lists and searches {} of the folder's {} entries, by name. The tar has all.",
             count(entries.len() as u64),
             count(total)
         );
         page = page.with(Block::Notice(Tone::Warn, text));
+
+        if !marker.is_empty() {
+            page = page.action(Action::link("First entries", folder.url("files")));
+        }
+        if let Some(last) = entries.get(ENTRIES_MAX - 1) {
+            let mut next = folder.clone();
+            next.names.push(format!("{AFTER}{}", last.escaped_name));
+            page = page.action(Action::link("Further entries", next.url("files")));
+        }
     }
 
     entries.sort_by_key(|entry| entry.kind != EntryKind::Folder);
@@ -171,7 +189,7 @@ async fn folder_page(s: &Session, visit: &Visit, folder: &Location<'_>, has_sibl
         Column("Size", "size"),
         Column("Changed", "changed"),
     ];
-    let table = Table::new("files", &columns, entries.iter().map(|entry| entry_row(folder, entry)));
+    let table = Table::new("files", &columns, entries.iter().map(|entry| entry_row(&folder, entry)));
     Ok(page.with(table.empty("This folder is empty.").paged(visit)).into())
 }
 
