@@ -1,17 +1,19 @@
-"""Backups into an S3 store that answers each request after 100 ms, beside those of release 0.4.
+"""Backups into an S3 store that answers each request after 100 ms, beside those of restic and of release 0.4.
 
 usage: LOLIGO=PROGRAM [RELEASED=PROGRAM] [ROUNDS=3] [LARGE_MIB=1024] distant_store.py FOLDER
 
-The store is a mock that keeps only the lengths of large files, so that it leaves the processors to the backup.
+The store is a mock that keeps its files in memory and checks nothing, so that it leaves the processors to the backup.
 Half of each MiB of an image is random, and half is text. A night's change rewrites one run of 1 MiB in each disk.
 Both programs take turns, and a figure is the median of the rounds. The caller has network and process namespaces of its own.
 
 The large disk is also saved without the delay. With the use of the processors, that shows what bounds its speed.
+restic, with its defaults, saves it from `rbd export`, and restores it to a file that `rbd import` reads.
 Without RELEASED, only the large disk and the memory are measured.
 """
 
 import hashlib
 import http.server
+import json
 import os
 import statistics
 import subprocess
@@ -29,6 +31,7 @@ SMALL = LARGE // 4
 PROGRAMS = [LOLIGO, RELEASED] if RELEASED else [LOLIGO]
 os.chdir(FOLDER)
 os.environ["CEPH_CONF"] = f"{FOLDER}/c/ceph.conf"
+os.environ["XDG_CACHE_HOME"] = f"{FOLDER}/command-cache"
 files = {}
 
 
@@ -39,15 +42,17 @@ class Store(http.server.BaseHTTPRequestHandler):
         time.sleep(self.server.delay)
         self.send_response_only(status)
         self.send_header("content-length", str(len(body)))
+        self.send_header("last-modified", "Thu, 01 Jan 2026 00:00:00 GMT")
+        self.send_header("etag", '"0"')
         self.end_headers()
-        self.wfile.write(body)
+        if self.command != "HEAD":
+            self.wfile.write(body)
 
     def key(self):
         return urlsplit(self.path).path.removeprefix("/bucket/")
 
     def do_PUT(self):
-        body = self.rfile.read(int(self.headers["content-length"]))
-        files[self.key()] = len(body), body if len(body) < MIB else None
+        files[self.key()] = self.rfile.read(int(self.headers["content-length"]))
         self.reply(200)
 
     def do_DELETE(self):
@@ -57,14 +62,20 @@ class Store(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         if prefix := parse_qs(urlsplit(self.path).query).get("prefix"):
             fields = "<ETag>0</ETag><LastModified>2026-01-01T00:00:00Z</LastModified>"
-            found = [(key, size) for key, (size, _) in files.copy().items() if key.startswith(prefix[0])]
+            found = [(key, len(body)) for key, body in files.copy().items() if key.startswith(prefix[0])]
             text = "".join(f"<Contents><Key>{key}</Key><Size>{size}</Size>{fields}</Contents>" for key, size in found)
             self.reply(200, f'<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{text}</ListBucketResult>'.encode())
-        elif self.key() in files:
-            first, last = map(int, self.headers["range"].removeprefix("bytes=").split("-"))
-            self.reply(206, files[self.key()][1][first : last + 1])
-        else:
+        elif not self.key():
+            self.reply(200)
+        elif self.key() not in files:
             self.reply(404)
+        elif "range" in self.headers:
+            first, last = self.headers["range"].removeprefix("bytes=").split("-")
+            self.reply(206, memoryview(files[self.key()])[int(first) : int(last) + 1 if last else None])
+        else:
+            self.reply(200, files[self.key()])
+
+    do_HEAD = do_GET
 
 
 class Server(http.server.ThreadingHTTPServer):
@@ -132,7 +143,24 @@ def empty_stores():
         run(f"{LOLIGO} backup store remove {name} 2>/dev/null || :; {LOLIGO} backup store add {name} {place} --key-file key")
 
 
-run(f"ip link set lo up; echo s >secret; {LOLIGO} up --dir c --osds 1 --osd-size 4G")
+def restore():
+    listed = subprocess.check_output([LOLIGO, "backup", "list", "--json", "--store", "ours", "p/large"])
+    cost = run(f"{LOLIGO} backup restore --store ours {json.loads(listed)[-1]['id']} --to p/back")
+    run(f"{LOLIGO} rbd rm --no-progress p/back")
+    return cost
+
+
+def by_restic():
+    """The costs of its backup and of its restore."""
+    restic = f"restic -q --cache-dir cache -p key -o s3.region=any -r s3:http://127.0.0.1:{server.server_port}/bucket/restic"
+    run(f"{restic} init")
+    saved = run(f"set -o pipefail; {LOLIGO} rbd export --no-progress p/large - | {restic} backup --stdin")
+    restored = run(f"{restic} restore latest --target back; {LOLIGO} rbd import --no-progress back/stdin p/back")
+    run(f"{LOLIGO} rbd rm --no-progress p/back; rm -r back cache")
+    return saved, restored
+
+
+run(f"ip link set lo up; echo s >secret; {LOLIGO} up --dir c --osds 1 --osd-size 6G")
 run(f"{LOLIGO} ceph osd pool create p 8; {LOLIGO} ceph osd pool create site 8")
 server = Server(("127.0.0.1", 0), Store)
 threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -142,7 +170,7 @@ for n in range(DISKS if RELEASED else 0):
     make_image(f"site/{n}", DISK)
 
 first, night, large = ({program: [] for program in PROGRAMS} for _ in range(3))
-small, near = [], []
+small, near, restores, restics = [], [], [], []
 for turn in range(ROUNDS):
     order = PROGRAMS[:: (-1) ** turn]
     server.delay = 0
@@ -160,6 +188,8 @@ for turn in range(ROUNDS):
     small.append(save(LOLIGO, "rbd:p/small"))
     for program in order:
         large[program].append(save(program, "rbd:p/large"))
+    restores.append(restore())
+    restics.append(by_restic())
 run(f"{LOLIGO} down --dir c; rm -r c")
 
 
@@ -184,6 +214,12 @@ for name, costs in (many_disks | {one_disk: large}).items():
     if RELEASED:
         print_cost(f"{name}, by 0.4", median(costs[RELEASED]))
         print(f"{name}, times as fast as 0.4\t{median(costs[RELEASED]).seconds / median(costs[LOLIGO]).seconds}")
+saved_by_restic, restored_by_restic = map(median, zip(*restics, strict=True))
+print_cost(f"{one_disk}, by restic", saved_by_restic)
+print(f"{one_disk}, times as fast as restic\t{saved_by_restic.seconds / median(large[LOLIGO]).seconds}")
+print_cost(f"{one_disk}, restored", median(restores))
+print_cost(f"{one_disk}, restored by restic", restored_by_restic)
+print(f"{one_disk}, restored, times as fast as restic\t{restored_by_restic.seconds / median(restores).seconds}")
 print_cost(f"{one_disk}, without the delay", median(near))
 print(f"{one_disk}, CPU s of its SHA-256 alone\t{hashing_seconds()}")
 

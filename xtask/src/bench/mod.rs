@@ -42,7 +42,12 @@ const TASKS: &[(&str, util::TaskFn)] = &[
     ("--filters", filters::task),
     ("--balancers", |args| scripted::task("balancers", &["wrk"], args)),
     ("--backups", |args| scripted::task("backups", &["restic", "ceph-common"], args)),
-    ("--distant-store", |args| scripted::task("distant-store", &["qemu-utils", "qemu-block-extra"], args)),
+    ("--backup-cost", |args| {
+        scripted::task("backup-cost", &["qemu-utils", "qemu-block-extra", "python3-cryptography"], args)
+    }),
+    ("--distant-store", |args| {
+        scripted::task("distant-store", &["qemu-utils", "qemu-block-extra", "restic"], args)
+    }),
     ("--import", |args| scripted::task("import", &["python3-bcrypt", "python3-rados"], args)),
     ("--compression", |args| {
         scripted::task("compression", &[packages::CLIENTS, packages::STOCK].concat(), args)

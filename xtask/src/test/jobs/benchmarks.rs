@@ -21,6 +21,7 @@ const REPORTS: &[(&str, &str, &str, u32)] = &[
     ("cloud", "cloud host", "--cloud", 120),
     ("balancers", "host cloud", "--balancers", 150),
     ("backups", "ops client", "--backups", 200),
+    ("backup-cost", "ops client", "--backup-cost", 3600),
     ("distant-store", "ops", "--distant-store", 400),
     ("import", "tools cloud", "--import", 120),
 ];
