@@ -1,10 +1,14 @@
 //! [`Report`]: what a restore has done, as lines for a person and as a document for `--json`.
+//!
+//! "Restored" means whole. Whatever has not come back goes to [`Report::leave_out`], and fails the command.
 
+use anyhow::ensure;
 use cmdline::Output;
 use runtime::say;
 use serde::Serialize;
 use std::cell::RefCell;
 use std::fmt::Display;
+use steward_core::text;
 
 /// One thing that is restored, or would be in a dry run.
 #[derive(Serialize)]
@@ -28,6 +32,7 @@ impl Restored {
     }
 }
 
+/// Something that was saved, and has not come back.
 #[derive(Serialize)]
 struct NotRestored {
     item: String,
@@ -40,6 +45,7 @@ pub struct Report {
     output: Output,
     restored: RefCell<Vec<Restored>>,
     not_restored: RefCell<Vec<NotRestored>>,
+    notes: RefCell<Vec<String>>,
 }
 
 #[derive(Serialize)]
@@ -68,7 +74,13 @@ impl Report {
         self.say(line)
     }
 
-    /// Names a part of a whole cloud that has not come back.
+    /// Names a difference from the backup that loses nothing, such as the new address of a copy.
+    pub(crate) fn note(&self, text: &str) {
+        say::aside(text);
+        self.notes.borrow_mut().push(text.to_owned());
+    }
+
+    /// Names something that was saved, and has not come back.
     pub(crate) fn leave_out(&self, item: &dyn Display, reason: &str) {
         say::aside(&format!("{item} is NOT restored: {reason}"));
         self.not_restored.borrow_mut().push(NotRestored { item: item.to_string(), reason: reason.into() });
@@ -88,8 +100,16 @@ impl Report {
         self.say(&format!("NOT restored: {}{more}", items.join(", ").replace(char::is_control, " ")))
     }
 
+    /// Fails if anything was left out.
+    pub fn ensure_whole(&self) -> anyhow::Result<()> {
+        let count = self.not_restored.borrow().len();
+        ensure!(count == 0, "the restore is incomplete: it lacks {}", text::count(count as u64, "part"));
+        Ok(())
+    }
+
     /// Ends a command with this result. One that has failed halfway prints its document, too.
     pub(crate) fn finish(&self, is_dry_run: bool, result: anyhow::Result<()>) -> anyhow::Result<()> {
+        let result = result.and_then(|()| self.ensure_whole());
         let has_begun = !self.restored.borrow().is_empty() || !self.not_restored.borrow().is_empty();
         if result.is_ok() || has_begun {
             self.output.document(&Document { is_ok: result.is_ok(), is_dry_run, report: self })?;
