@@ -5,6 +5,8 @@
 
 #![forbid(unsafe_code)]
 
+pub mod saved;
+
 pub use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -176,8 +178,11 @@ pub struct Restore {
     pub reason: Option<String>,
     /// The whole error. Only administrators get it, since it names stores and pools.
     pub detail: Option<String>,
-    /// In what a new server differs from the saved one.
+    /// In what the result differs from the backup.
     pub notes: Vec<String>,
+    /// Those of the notes that name something which has not come back. With any, the restore is incomplete.
+    #[serde(default)]
+    pub left_out: Vec<String>,
     pub bytes_done: u64,
     pub bytes_total: u64,
     pub created_at: Timestamp,

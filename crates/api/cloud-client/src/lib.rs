@@ -44,6 +44,6 @@ pub use network::{Remote, RouterInterface, RuleSpec, SubnetSpec};
 pub use openrc::Openrc;
 pub use quotas::QuotaService;
 pub use resource::{Collection, Resource};
-pub use server_spec::{Nic, ServerDisks, ServerSpec};
+pub use server_spec::{Nic, ServerDisks, ServerSpec, VolumeMapping};
 pub use transport::{LocalFuture, Microversion, Request, Transport, connect};
 pub use volume::{VolumeAction, VolumeSource, VolumeSpec};

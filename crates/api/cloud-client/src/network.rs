@@ -143,6 +143,33 @@ impl Api {
         self.create(saved_fields.into())
     }
 
+    /// Gives a port one such field.
+    pub fn set_port_field(&self, port: &IdOf<Port>, field: &str, value: &Json) -> Call<'_, ()> {
+        match field {
+            "tags" => self
+                .prepare(Method::Put, &path_of(port, "/tags"))
+                .body(json!({field: value}))
+                .returning_nothing(),
+            _ => self.update(port, json!({field: value})),
+        }
+    }
+
+    /// Lets a floating address lead to a port. Without `address`, the port must have only one.
+    pub fn bind_floating_ip(
+        &self,
+        id: &IdOf<FloatingIp>,
+        port: &IdOf<Port>,
+        address: Option<&str>,
+    ) -> Call<'_, ()> {
+        self.update(id, without_nulls(json!({"port_id": port.as_str(), "fixed_ip_address": address})))
+    }
+
+    /// Forwards a port of a floating address, with the fields of a forwarding that a backup has saved.
+    pub fn recreate_port_forwarding(&self, id: &IdOf<FloatingIp>, saved_fields: Json) -> Call<'_, ()> {
+        let call = self.prepare(Method::Post, &path_of(id, "/port_forwardings"));
+        call.body(json!({"port_forwarding": saved_fields})).returning_nothing()
+    }
+
     /// Replaces a port's security groups.
     pub fn set_security_groups(&self, port: &IdOf<Port>, groups: &[IdOf<Group>]) -> Call<'_, ()> {
         let groups: Vec<&str> = groups.iter().map(IdOf::as_str).collect();

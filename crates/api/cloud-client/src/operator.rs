@@ -8,6 +8,7 @@ use cloud_api::compute::operator::{
     SwapStagingImages, Usage,
 };
 use cloud_api::compute::servers::Server;
+use cloud_api::volume::volumes::Volume;
 use cloud_api::{Decode, IdOf, Invalid, Json, Minor};
 use http_core::Method;
 use levels::Status;
@@ -122,6 +123,24 @@ impl Api {
     pub fn records(&self) -> LocalFuture<'_, Result<Bytes, Error>> {
         let call = self.prepare(Method::Get, "/compute/operator/records");
         Box::pin(async move { Ok(call.accept(call.send().await?)?.body) })
+    }
+
+    /// What a backup keeps of a server beside Nova's response: a `backup_api::saved::Machine`.
+    pub fn machine(&self, id: &IdOf<Server>) -> Call<'_, Json> {
+        let path = format!("/compute/operator/servers/{}/machine", escape(id));
+        self.prepare(Method::Get, &path).within("record").returning::<Json>()
+    }
+
+    /// Gives that back to a stopped server. It needs format level 4.
+    pub fn set_machine(&self, id: &IdOf<Server>, machine: Json) -> Call<'_, ()> {
+        let path = format!("/compute/operator/servers/{}/machine", escape(id));
+        self.prepare(Method::Put, &path).body(json!({"record": machine})).returning_nothing()
+    }
+
+    /// What a backup keeps of a volume beside Cinder's response: a `backup_api::saved::VolumeSettings`.
+    pub fn volume_settings(&self, id: &IdOf<Volume>) -> Call<'_, Json> {
+        let path = format!("/compute/operator/volumes/{}/settings", escape(id));
+        self.prepare(Method::Get, &path).within("record").returning::<Json>()
     }
 
     fn guest_action(&self, id: &IdOf<Server>, action: &str) -> Call<'_, Frozen> {

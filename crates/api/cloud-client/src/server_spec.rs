@@ -1,7 +1,7 @@
 //! [`ServerSpec`]: a server to create.
 
 use crate::call::without_nulls;
-use crate::{Api, Call};
+use crate::{Api, Call, Microversion};
 use cloud_api::compute::flavors::Flavor;
 use cloud_api::compute::operator::ServerKey;
 use cloud_api::compute::servers::Server;
@@ -10,7 +10,8 @@ use cloud_api::network::groups::Group;
 use cloud_api::network::networks::Network;
 use cloud_api::network::ports::Port;
 use cloud_api::volume::volumes::Volume;
-use cloud_api::{IdOf, Json};
+use cloud_api::{Decode, IdOf, Json};
+use http_core::Method;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -34,6 +35,17 @@ pub struct ServerSpec<'a> {
     pub description: Option<&'a str>,
     pub metadata: BTreeMap<&'a str, &'a str>,
     pub tags: Vec<&'a str>,
+    /// Without one, it is made of the name.
+    pub hostname: Option<&'a str>,
+    pub access_v4: Option<&'a str>,
+    pub access_v6: Option<&'a str>,
+    /// `AUTO` or `MANUAL`.
+    pub disk_config: Option<&'a str>,
+    pub availability_zone: Option<&'a str>,
+    /// The id of a server group.
+    pub group: Option<&'a str>,
+    /// It does not get its flavor's ephemeral disk.
+    pub skips_ephemeral_disk: bool,
     /// The cloud makes so many, or none.
     pub count: u64,
 }
@@ -45,7 +57,19 @@ pub enum ServerDisks {
     /// A new volume, which is deleted with the server.
     NewVolume { image: IdOf<Image>, size_gib: u64 },
     /// The first of these volumes. It has the others, too.
-    Volumes(Vec<IdOf<Volume>>),
+    Volumes(Vec<VolumeMapping>),
+}
+
+/// How a new server gets a volume that exists.
+#[derive(Clone, Default)]
+pub struct VolumeMapping {
+    pub volume: IdOf<Volume>,
+    /// Without one, the server's usual bus.
+    pub bus: Option<String>,
+    pub is_cdrom: bool,
+    /// The firmware tries it. It always tries the first.
+    pub is_bootable: bool,
+    pub delete_on_termination: bool,
 }
 
 /// A network interface of a new server.
@@ -64,11 +88,18 @@ impl Nic {
     }
 }
 
-fn volume_mapping((index, volume): (usize, &IdOf<Volume>)) -> Json {
-    json!({
-        "uuid": volume.as_str(), "source_type": "volume", "destination_type": "volume",
-        "boot_index": if index == 0 { 0 } else { -1 },
-    })
+fn volume_mappings(volumes: &[VolumeMapping]) -> Json {
+    let mut boot_indexes = 0..;
+    let fields = |(index, mapping): (usize, &VolumeMapping)| {
+        let boot_index = if index == 0 || mapping.is_bootable { boot_indexes.next() } else { Some(-1) };
+        without_nulls(json!({
+            "uuid": mapping.volume.as_str(), "source_type": "volume", "destination_type": "volume",
+            "boot_index": boot_index, "disk_bus": mapping.bus,
+            "device_type": if mapping.is_cdrom { "cdrom" } else { "disk" },
+            "delete_on_termination": mapping.delete_on_termination,
+        }))
+    };
+    volumes.iter().enumerate().map(fields).collect()
 }
 
 impl<'a> ServerSpec<'a> {
@@ -88,6 +119,13 @@ impl<'a> ServerSpec<'a> {
             description: None,
             metadata: BTreeMap::new(),
             tags: Vec::new(),
+            hostname: None,
+            access_v4: None,
+            access_v6: None,
+            disk_config: None,
+            availability_zone: None,
+            group: None,
+            skips_ephemeral_disk: false,
             count: 1,
         }
     }
@@ -101,6 +139,8 @@ impl<'a> ServerSpec<'a> {
             "security_groups": groups, "key_name": self.key_name, "user_data": self.user_data,
             "config_drive": self.config_drive, "description": self.description, "metadata": self.metadata,
             "tags": self.tags, "min_count": self.count, "max_count": self.count,
+            "hostname": self.hostname, "accessIPv4": self.access_v4, "accessIPv6": self.access_v6,
+            "OS-DCF:diskConfig": self.disk_config, "availability_zone": self.availability_zone,
         });
 
         if let Some(ServerKey { name, key_type, public_key }) = self.key_pair {
@@ -108,6 +148,9 @@ impl<'a> ServerSpec<'a> {
         }
         if self.is_stopped {
             fields["loligo:stopped"] = true.into();
+        }
+        if self.skips_ephemeral_disk {
+            fields["loligo:no_ephemeral_disk"] = true.into();
         }
 
         match &self.disks {
@@ -119,7 +162,7 @@ impl<'a> ServerSpec<'a> {
                 }]);
             }
             ServerDisks::Volumes(volumes) => {
-                fields["block_device_mapping_v2"] = volumes.iter().enumerate().map(volume_mapping).collect();
+                fields["block_device_mapping_v2"] = volume_mappings(volumes);
             }
         }
         without_nulls(fields)
@@ -129,6 +172,16 @@ impl<'a> ServerSpec<'a> {
 impl Api {
     /// Begins to make servers, and returns the id of the first.
     pub fn create_server(&self, server: &ServerSpec<'_>) -> Call<'_, IdOf<Server>> {
-        self.create(server.fields())
+        /// The first in which a host name may have dots.
+        const WITH_HOSTNAME: Microversion = Microversion::Compute(94);
+
+        let mut body = json!({"server": server.fields()});
+        if let Some(group) = server.group {
+            body["os:scheduler_hints"] = json!({"group": group});
+        }
+
+        let call = self.prepare(Method::Post, "/compute/v2.1/servers").body(body).within("server");
+        let call = call.decoded_by(|json, minor| IdOf::<Server>::field(json, "id", minor));
+        if server.hostname.is_some() { call.in_microversion(WITH_HOSTNAME) } else { call }
     }
 }

@@ -23,6 +23,9 @@ pub struct VolumeSpec<'a> {
     /// A name or an id. Without one, it gets the type of its source, or the default.
     pub volume_type: Option<&'a str>,
     pub metadata: BTreeMap<&'a str, &'a str>,
+    pub availability_zone: Option<&'a str>,
+    /// The key of a saved volume, in place of a new one.
+    pub sealed_key: Option<&'a str>,
     /// Without one, it is empty.
     pub source: Option<VolumeSource>,
 }
@@ -39,6 +42,7 @@ impl VolumeSpec<'_> {
         let mut fields = json!({
             "name": self.name, "description": self.description, "size": self.size_gib,
             "volume_type": self.volume_type, "metadata": self.metadata,
+            "availability_zone": self.availability_zone, "loligo:sealed_key": self.sealed_key,
         });
 
         match &self.source {
@@ -60,10 +64,14 @@ pub enum VolumeAction<'a> {
     Revert(&'a IdOf<Snapshot>),
     /// Sets its status, and does nothing else.
     ResetStatus(&'a str),
-    /// Lets servers boot from it.
-    SetBootable,
+    /// Whether servers may boot from it.
+    SetBootable(bool),
+    /// Whether its next attachments can only read it.
+    SetReadOnly(bool),
     /// Adds properties that an image would have given it.
     SetImageMetadata(&'a BTreeMap<&'a str, &'a str>),
+    /// Removes one of those.
+    UnsetImageMetadata(&'a str),
 }
 
 impl Api {
@@ -88,7 +96,9 @@ impl Api {
             VolumeAction::Extend(gib) => json!({"os-extend": {"new_size": gib}}),
             VolumeAction::Revert(snapshot) => json!({"revert": {"snapshot_id": snapshot.as_str()}}),
             VolumeAction::ResetStatus(status) => json!({"os-reset_status": {"status": status}}),
-            VolumeAction::SetBootable => json!({"os-set_bootable": {"bootable": true}}),
+            VolumeAction::SetBootable(flag) => json!({"os-set_bootable": {"bootable": flag}}),
+            VolumeAction::SetReadOnly(flag) => json!({"os-update_readonly_flag": {"readonly": flag}}),
+            VolumeAction::UnsetImageMetadata(key) => json!({"os-unset_image_metadata": {"key": key}}),
             VolumeAction::SetImageMetadata(metadata) => {
                 json!({"os-set_image_metadata": {"metadata": metadata}})
             }

@@ -4,7 +4,7 @@ use crate::guests::{consoles, diagnostics, password, tpm, uefi};
 use crate::hosts::{agents, aggregates, desired, fence, hypervisors};
 use crate::input::refusal;
 use crate::migration::migration_api;
-use crate::operator::{self, level, metrics, steward, tls};
+use crate::operator::{self, level, metrics, saved, steward, tls};
 use crate::resources::{flavors, groups, keys, quotas, usage};
 use crate::servers::{self, attach, create, events, history, lists};
 use crate::snapshots::{restores, server_snapshots};
@@ -82,6 +82,9 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/operator/records", rule::OPERATOR_BACKUP, operator::admit_backup),
     route!(Post as Leader, "/operator/servers/{server_id}/freeze", rule::OPERATOR_BACKUP, steward::freeze),
     route!(Post as Leader, "/operator/servers/{server_id}/thaw", rule::OPERATOR_BACKUP, steward::thaw),
+    route!(Get, "/operator/servers/{server_id}/machine", rule::OPERATOR_BACKUP, saved::show_machine),
+    route!(Put, "/operator/servers/{server_id}/machine", rule::OPERATOR_RESTORE, saved::set_machine),
+    route!(Get, "/operator/volumes/{volume_id}/settings", rule::OPERATOR_BACKUP, saved::show_volume),
     route!(Post, "/operator/restores", rule::OPERATOR_RESTORE, restores::begin),
     route!(Get, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, restores::show),
     route!(Delete, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, restores::cancel),

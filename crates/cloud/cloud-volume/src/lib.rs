@@ -59,6 +59,7 @@ mod retype;
 pub mod rollbacks;
 pub mod routes;
 pub mod scheduler;
+pub mod sealed;
 mod server_snapshots;
 mod servers;
 mod services;

@@ -6,7 +6,8 @@ use crate::common::{
 use crate::hints::Affinity;
 use crate::quotas::{check, check_size};
 use crate::{
-    encryption, find, move_status, moves, policy as rule, scheduler, snapshots, volume_types, work, writers,
+    encryption, find, move_status, moves, policy as rule, scheduler, sealed, snapshots, volume_types, work,
+    writers,
 };
 use cloud_api::volume::volumes::{self as api, NewVolume, VolumeResponse, VolumeUpdate};
 use cloud_api::{Accepted, Success};
@@ -18,7 +19,7 @@ use cloud_state::storage::Backend;
 use cloud_state::volume::status::hold;
 use cloud_state::volume::{
     Attachment, AttachmentStatus, AttachmentsBy, BootSettings, CopyStatus, Metadata, Origin, Placement,
-    SnapshotsBy, Status, Task, TransfersBy, Volume, VolumesBy,
+    SnapshotsBy, Status, Task, TransfersBy, Volume, VolumeKey, VolumesBy,
 };
 use cloud_state::{Ctx, Halt, Owned, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault};
@@ -175,6 +176,8 @@ pub struct VolumeSpec {
     pub source: Option<String>,
     /// The backup that it begins with.
     pub backup: Option<String>,
+    /// The key of a saved volume, whose content it is to get.
+    pub key: Option<VolumeKey>,
 }
 
 fn too_small(size: u64, what: &str, need: u64) -> Fault {
@@ -315,6 +318,13 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
         v.size = spec.size.ok_or_else(|| invalid("Volume size must be given"))?;
     }
 
+    if let Some(key) = spec.key {
+        if source_key.is_some() || spec.image.is_some() {
+            return Err(invalid("loligo:sealed_key is only for a volume without a source"));
+        }
+        source_key = Some(Some(key));
+    }
+
     let volume_type = volume_types::choose(ctx, state, spec.volume_type.as_deref(), volume_type.as_deref())?;
     (v.volume_type_id, v.multiattach) = (volume_type.id.clone(), volume_type.is_multiattach());
     v.encryption = encryption::key_for(ctx, &state.volume, volume_type, source_key)?;
@@ -380,6 +390,7 @@ pub fn create(
         snapshot: new.snapshot_id?,
         source: new.source_volid?,
         backup: new.backup_id?.filter(|_| ctx.is_from(47)),
+        key: new.sealed_key.map(|key| sealed::open_key(ctx, &key)).transpose()?,
     };
 
     let mut volume = add(ctx, state, spec)?;

@@ -12,6 +12,7 @@ pub mod alerts;
 pub mod catalog;
 mod described;
 pub mod devices;
+pub mod differences;
 pub mod disk_jobs;
 pub mod disk_services;
 pub mod expiry;

@@ -151,6 +151,7 @@ mod tests {
             reason: None,
             detail: None,
             notes: Vec::new(),
+            left_out: Vec::new(),
             bytes_done: 0,
             bytes_total: 0,
             created_at: time,

@@ -16,7 +16,7 @@ fn volume(saved: &Value) -> Item {
     Item {
         kind: Kind::Volume,
         id: text(&saved["id"]).to_owned(),
-        name: text(&saved["name"]).to_owned(),
+        name: crate::saved::volume_name(saved),
         project_id: text(&saved["os-vol-tenant-attr:tenant_id"]).to_owned(),
     }
 }

@@ -24,6 +24,7 @@ mod probes;
 mod quorum;
 mod requests;
 mod restore;
+mod saved;
 mod smtp;
 mod verification;
 

@@ -53,6 +53,8 @@ request! {
         is_stopped: Defaulted<Flag> as "loligo:stopped",
         /// In place of `key_name`, which can name only a key pair of the caller.
         key_pair: Option<InlineKeyPair> as "loligo:key_pair",
+        /// It does not get its flavor's ephemeral disk, since a volume takes that one's place.
+        skips_ephemeral_disk: Defaulted<Flag> as "loligo:no_ephemeral_disk",
     }
 
     /// A public key that only the new servers keep.

@@ -1,7 +1,8 @@
 //! The bodies of loligo's own calls for operators and agents.
 
 use super::servers::Server;
-use crate::{Between, Defaulted, Enveloped, Flag, IdOf, Late, List, Text, choice, request, response};
+use crate::object::Object;
+use crate::{Between, Defaulted, Enveloped, Flag, IdOf, Json, Late, List, Text, choice, request, response};
 
 choice! {
     /// The steps that replace the cloud's CAs: new ones are trusted, then used, and then trusted alone.
@@ -53,6 +54,11 @@ request! {
     pub struct SwapStagingImages: Closed {
         /// The RBD id of each disk's staging image, in the order of the disks.
         staging_ids: List<Text<1, 64>, 1024>,
+    }
+    /// `PUT /operator/servers/{server_id}/machine`.
+    pub struct SetMachine: Closed {
+        /// A `backup_api::saved::Machine`.
+        record: Object,
     }
     /// An agent's `POST /agents/{host}/tpm`, as `host_state::TpmReport`.
     pub struct ReportTpm: Closed {
@@ -173,6 +179,11 @@ response! {
         image: String,
         /// The ids of a volume's available snapshots.
         snapshots: Vec<String>,
+    }
+
+    /// What a backup keeps of a server or a volume. It is a stored format, which `backup_api::saved` has.
+    pub struct SavedRecord {
+        record: Json,
     }
 
     /// Of all calls below `/operator/restores`.

@@ -5,7 +5,7 @@ use super::snapshots::Snapshot;
 use super::types::{ControlLocation, VolumeType};
 use super::{Label, Reference};
 use crate::compute::servers::Server;
-use crate::{Defaulted, Enveloped, Flag, IdOf, Json, Late, Link, Omit, Uuid, request, response};
+use crate::{Defaulted, Enveloped, Flag, IdOf, Json, Late, Link, Omit, Text, Uuid, request, response};
 use std::collections::BTreeMap;
 
 request! {
@@ -31,6 +31,8 @@ request! {
         consistencygroup_id: Late<Option<Reference>>,
         /// Only false is taken.
         multiattach: Late<Boolean>,
+        /// The key of a saved volume, as the cloud has sealed it.
+        sealed_key: Option<Text<1, 1024>> as "loligo:sealed_key",
     }
 
     /// `PUT /volumes/{volume_id}`.
@@ -44,6 +46,15 @@ request! {
     pub struct Reimage: Closed {
         image_id: Uuid,
         reimage_reserved: Defaulted<Flag>,
+    }
+}
+
+/// What people see of a volume's name. A root volume that compute has made has none, so it goes by the name
+/// of its image and the beginning of its id. Another volume without a name has an empty label.
+pub fn label(id: &str, name: &str, image_name: Option<&str>) -> String {
+    match image_name {
+        Some(image) if name.trim().is_empty() => format!("{image} root disk {id:.8}"),
+        _ => name.to_owned(),
     }
 }
 

@@ -66,7 +66,8 @@ async fn handlers_read_the_requests_that_calls_write() {
 async fn handlers_read_the_specs_of_servers_and_flavors() {
     let (api, _) = session([]).await;
 
-    let disks = ServerDisks::Volumes(vec!["root".into(), "data".into()]);
+    let mapping = |id: &str| cloud_client::VolumeMapping { volume: id.into(), ..Default::default() };
+    let disks = ServerDisks::Volumes(vec![mapping("root"), mapping("data")]);
     let create = api.create_server(&ServerSpec::new("web", "1".into(), disks));
     let server = parsed::<CreateServer>(create.request()).server;
     assert!(matches!(server.networks, Networks::None));

@@ -1,6 +1,7 @@
 //! Guests' UEFI variables. They lie in a file on a server's host, and this copy leads them to the next one.
 
 use crate::hosts::agents::host;
+use crate::operator::saved::replaces_guest_state;
 use cloud_api::NoContent;
 use cloud_api::compute::operator::ReportUefi;
 use cloud_route::Deferred;
@@ -16,7 +17,7 @@ pub fn of(state: &State, s: &Server) -> Option<Credential> {
 }
 
 /// `POST /agents/{host}/uefi`. The report of a host that has lost the server is dropped, and so is one about
-/// the firmware of a rescue image.
+/// the firmware of a rescue image, or about variables that a restore has replaced.
 pub fn post(ctx: &Ctx<'_>, state: &mut State, report: Deferred<ReportUefi>) -> Result<NoContent, Halt> {
     let host = host(ctx, state)?.name;
     let report = report.0?;
@@ -25,6 +26,7 @@ pub fn post(ctx: &Ctx<'_>, state: &mut State, report: Deferred<ReportUefi>) -> R
     let all = &mut state.compute;
     let new = UefiVariables { server: report.server, variables: Credential(report.variables) };
     let server = all.servers.get(&new.server).filter(|s| s.ended.is_none() && s.host.as_ref() == Some(&host));
+    let server = server.filter(|s| !replaces_guest_state(s));
     let has_uefi = server.is_some_and(|s| s.hardware.profile.machine.firmware != Firmware::Bios);
     if has_uefi && !all.is_fencing(&host) && all.uefi_variables.get(&new.server) != Some(&new) {
         all.uefi_variables.put(new);

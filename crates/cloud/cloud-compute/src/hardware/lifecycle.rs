@@ -1,4 +1,4 @@
-//! The actions that give a server its hardware: creation, rebuild, resize and rescue.
+//! The actions that give a server its hardware: creation, rebuild, resize, rescue and restore.
 //!
 //! Each checks only the settings that it brings. So a flavor that an earlier release accepted does not keep
 //! its servers from being rebuilt.
@@ -179,6 +179,22 @@ pub fn rebuild(
     take_image(s, &image)?;
     resolve(state, s)?;
     drives::assign_targets(state, s, true)
+}
+
+/// Gives a server the image settings of its backup. Its disks have their saved names and buses.
+///
+/// The profile is derived anew, because the limits in it are those of the present flavor.
+pub fn restore(state: &mut State, s: &mut Server, image: &Properties, saved: &Profile) -> Result<(), Fault> {
+    take_image(s, image)?;
+    resolve(state, s)?;
+
+    let machine = &mut s.hardware.profile.machine;
+    machine.cpu = saved.machine.cpu;
+    machine.pvpanic &= saved.machine.pvpanic;
+
+    drives::assign_targets(state, s, true)?;
+    s.disks.iter().for_each(|disk| other_services::renamed(state, disk));
+    Ok(())
 }
 
 /// Applies the specs of a server's new flavor. The processor and what the image has decided stay.

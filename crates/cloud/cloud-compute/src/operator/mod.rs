@@ -1,12 +1,14 @@
 //! loligo's own calls for operators and the steward.
 //!
 //! - `pages`, `steward`: what the operator's web pages and the steward need.
+//! - `saved`: what a backup keeps of a server beside Nova's response.
 //! - `level`: the format level. `metrics`: those of servers and hosts.
 //! - `tls`: the settings of TLS, and what agents need of them.
 
 pub mod level;
 pub mod metrics;
 mod pages;
+pub mod saved;
 pub mod steward;
 pub mod tls;
 

@@ -7,6 +7,7 @@ use cloud_api::Success;
 use cloud_api::compute::operator::{
     BackupRights, Frozen, Health, HealthCheck, Inventory, InventoryDisk, InventoryItem, ServerKey,
 };
+use cloud_api::volume::volumes;
 use cloud_state::compute::{HostFaultKind, Server, ServersBy, VmState};
 use cloud_state::storage::{self, Location};
 use cloud_state::volume::{CopyStatus, SnapshotsBy, Status, Volume};
@@ -225,9 +226,11 @@ pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt>
                 | Status::ErrorManaging
         );
 
+        let image_name = v.image_metadata.get("image_name").map(String::as_str);
+        let label = volumes::label(&v.id, v.name.as_deref().unwrap_or_default(), image_name);
         InventoryItem {
             is_settled: !is_unsettled && !v.is_settling(),
-            ..item(&v.id, v.name.as_deref(), &v.project, v.status.word(), Vec::from_iter(disks))
+            ..item(&v.id, Some(&label), &v.project, v.status.word(), Vec::from_iter(disks))
         }
     };
 

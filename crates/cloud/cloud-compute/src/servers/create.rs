@@ -193,7 +193,8 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
 
     let mut disks = mapping::disks(&request)?;
     mapping::check_sizes(&disks, &size)?;
-    mapping::add_flavor_disks(&mut disks, &size);
+    let ephemeral_gib = if request.skips_ephemeral_disk { 0 } else { size.ephemeral_gib };
+    mapping::add_flavor_disks(&mut disks, &Size { ephemeral_gib, ..size.clone() });
 
     // The first disk may name an image without `imageRef`. The caller must be allowed to see that one, too.
     let image_id = match disks.first() {

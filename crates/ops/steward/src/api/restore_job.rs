@@ -11,7 +11,8 @@ use crate::cluster::to_json;
 use crate::contents::is_generated;
 use crate::restore::hold::{self, Ending};
 use crate::restore::leftovers::Leftovers;
-use crate::restore::new::{Blueprint, NewOptions, name_volumes};
+use crate::restore::new::{Blueprint, NewOptions};
+use crate::restore::new_volumes::name_volumes;
 use crate::restore::observer::{Declined, Observer};
 use crate::restore::plan::{Refused, Request};
 use crate::restore::{Report, Restorer};
@@ -32,6 +33,8 @@ use tokio::time::sleep;
 
 const RETRY: Duration = Duration::from_secs(2);
 const INTERRUPTED: &str = "The restore was interrupted, because the steward that ran it has stopped.";
+const UNFINISHED: &str =
+    "The disks are replaced, but the restore has ended before their server's settings were. Repeat it.";
 const HIDDEN: &str = "The backup could not be read or written. An administrator can see the cause.";
 
 pub struct Job {
@@ -100,6 +103,17 @@ impl Observer for Running<'_> {
         self.job.record.borrow_mut().restore.notes.push(sentence(text));
     }
 
+    fn leave_out(&self, item: &str, reason: &str) {
+        let text = sentence(&format!("{item} is not restored: {reason}"));
+        self.job.record.borrow_mut().restore.left_out.push(text);
+    }
+
+    fn set_unfinished(&self, is_unfinished: bool) {
+        let left_out = &mut self.job.record.borrow_mut().restore.left_out;
+        left_out.retain(|text| text != UNFINISHED);
+        left_out.extend(is_unfinished.then(|| UNFINISHED.to_owned()));
+    }
+
     fn filled(&self, bytes: u64) {
         self.job.record.borrow_mut().restore.bytes_done += bytes;
     }
@@ -156,7 +170,7 @@ impl Running<'_> {
 
         let mut created = Created::default();
         blueprint.create_volumes(&mut created).await?;
-        blueprint.create_server(&mut created, true).await?;
+        blueprint.complete(&mut created).await?;
         blueprint.fill(restorer, &created).await
     }
 
@@ -213,7 +227,11 @@ impl Job {
     }
 
     pub fn restore(&self) -> Restore {
-        self.record.borrow().restore.clone()
+        let mut restore = self.record.borrow().restore.clone();
+        if restore.status == RestoreStatus::Running {
+            restore.left_out.clear();
+        }
+        restore
     }
 
     pub fn is_within(&self, scope: Scope<'_>) -> bool {
@@ -270,6 +288,8 @@ impl Job {
                     let mut record = self.record.borrow_mut();
                     record.hold = later.hold;
                     record.created = later.created;
+                    record.restore.notes = later.restore.notes;
+                    record.restore.left_out = later.restore.left_out;
                 }
                 _ => {}
             }
@@ -337,7 +357,8 @@ impl Job {
             sleep(RETRY).await;
         };
 
-        let mut restore = self.restore();
+        let mut restore = self.record.borrow().restore.clone();
+        let left_out = std::mem::take(&mut restore.left_out);
         restore.ended_at = Some(now());
         restore.status = RestoreStatus::Failed;
         match aftermath {
@@ -346,6 +367,8 @@ impl Job {
                 restore.bytes_done = restore.bytes_total;
                 restore.reason = None;
                 restore.detail = None;
+                restore.notes.splice(..0, left_out.clone());
+                restore.left_out = left_out;
             }
             Aftermath::Failed(fate) => restore.reason = Some(format!("{} {fate}", sentence(&cause.message))),
             Aftermath::Removed => {

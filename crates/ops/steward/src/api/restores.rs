@@ -78,6 +78,7 @@ fn new_record(id: String, order: &Order) -> Result<Record, Fault> {
         reason: None,
         detail: None,
         notes: Vec::new(),
+        left_out: Vec::new(),
         bytes_done: 0,
         bytes_total: disks.iter().map(|disk| disk.bytes).sum(),
         created_at: now(),

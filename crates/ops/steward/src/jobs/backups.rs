@@ -7,22 +7,16 @@ use super::rollbacks::Overwrite;
 use super::selection::{Selection, is_named};
 use super::{Run, RunSummary, records, rollbacks, zone};
 use crate::Cluster;
-use crate::cloud::{self, Disk, Resource};
+use crate::cloud::{Disk, Resource};
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
 use backup::{Backup, Files, InFlight, Repository};
 use backup_core::{Item, Kind};
 use bytes::Bytes;
-use cloud_api::Decode;
-use cloud_api::compute::servers::{Server, ServerImage};
-use cloud_api::image::Image;
-use cloud_api::network::ports::Port;
-use cloud_client::{Api, Microversion};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use rados::{Errno, Local};
 use rbd::{LocalImage, Open};
 use schedule::{Counting, Retention};
-use serde_json::{Value, json};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::expiry::{Policy, expired_backups, is_obsolete_snapshot};
@@ -34,34 +28,6 @@ pub const IMAGE_SNAPSHOT: &str = "snap";
 /// The item of a cluster's records.
 pub fn records_item() -> Item {
     Item { kind: Kind::Records, id: "cluster".into() }
-}
-
-/// What a restore needs to make the resource anew. A backup holds the cloud's responses with all their
-/// fields, so their microversions are part of its format.
-async fn settings(api: &Api, item: &Item, resource: &Resource) -> anyhow::Result<Value> {
-    const SERVER_MINOR: u16 = 67;
-
-    let mut settings = json!({"volumes": {}});
-    for disk in resource.disks.iter() {
-        if let Some(id) = &disk.volume {
-            settings["volumes"][&disk.device] = cloud::volume(api, &id.into()).undecoded().await?;
-        }
-    }
-
-    if item.kind == Kind::Server {
-        let show = api.show::<Server>(&item.id.as_str().into());
-        let server = show.in_microversion(Microversion::Compute(SERVER_MINOR)).undecoded().await?;
-
-        settings["ports"] = api.list::<Port>(&[("device_id", &item.id)]).undecoded().await?;
-        // The image may be gone, and the server does not need it.
-        if let Ok(Some(image)) = ServerImage::field(&server, "image", SERVER_MINOR) {
-            settings["image"] = api.show::<Image>(&image.id.into()).undecoded().await.unwrap_or_default();
-        }
-        settings["devices"] = resource.disks.iter().map(|disk| disk.device.clone()).collect();
-        settings["server"] = server;
-        crate::key_pair::save(&mut settings, resource.key_pair.as_ref());
-    }
-    Ok(settings)
 }
 
 fn local_disks(resource: &Resource) -> impl Iterator<Item = &Disk> {
@@ -225,7 +191,7 @@ impl<'a> Saver<'a> {
         if let Some(api) =
             self.selection.api.as_ref().filter(|_| matches!(item.kind, Kind::Server | Kind::Volume))
         {
-            files.manifest.settings = settings(api, item, resource).await?;
+            files.manifest.settings = crate::saved::settings(api, item, resource).await?;
         }
 
         for disk in local_disks(resource) {

@@ -2,7 +2,6 @@
 //! staging images, and then swaps those in by itself.
 
 use super::observer::{Declined, Observer};
-use super::plan::Target;
 use anyhow::{Context, anyhow};
 use cloud_api::compute::operator::{BeginRestore, Restore, SwapStagingImages};
 use cloud_client::{Api, Call, Error, refusal_message};
@@ -28,6 +27,15 @@ async fn send(call: Call<'_, Restore>) -> anyhow::Result<anyhow::Result<Restore>
     if matches!(response.status, 400 | 403 | 404 | 409) { Ok(Err(error)) } else { Err(error) }
 }
 
+/// An RBD image, and what it is to the cloud.
+#[derive(Clone, Default)]
+pub struct HeldDisk {
+    pub pool: String,
+    pub image: String,
+    pub volume: Option<String>,
+    pub servers: Vec<String>,
+}
+
 pub struct Hold<'a> {
     api: &'a Api,
     restore: Restore,
@@ -43,7 +51,7 @@ impl<'a> Hold<'a> {
     pub async fn begin(
         api: &'a Api,
         name: &str,
-        targets: &[Target<'_>],
+        targets: &[HeldDisk],
         observer: &dyn Observer,
         is_dry_run: bool,
     ) -> anyhow::Result<Hold<'a>> {

@@ -7,6 +7,7 @@ use super::Restorer;
 use super::hold::Hold;
 use super::plan::{Plan, Refused, Request, Target};
 use super::report::Restored;
+use super::server_in_place::FormerMachine;
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
 use backup::holders::Action;
@@ -22,7 +23,7 @@ use steward_core::text::quote;
 use tokio::time::{Instant, sleep};
 
 /// The wait for another restore of the same disks. It outlasts the hold of one that was killed.
-const HOLD_WAIT: Duration = Duration::from_secs(90);
+pub(super) const HOLD_WAIT: Duration = Duration::from_secs(90);
 
 /// A step's error, and what is known of the disks after it.
 type StepResult = Result<(), (Outcome, anyhow::Error)>;
@@ -123,6 +124,21 @@ impl InPlace<'_> {
         self.restorer.repository.fill(node, disk.staging.insert(staging), &on_chunk).await
     }
 
+    /// Why the server must keep its present hardware, TPM and UEFI variables.
+    fn machine_obstacle(&self, disks: &[Replacement<'_>]) -> Option<&'static str> {
+        let Some(root) = disks.iter().find(|disk| self.request.is_root(disk.target)) else {
+            return Some("the root disk is not restored");
+        };
+
+        if self.hold.is_none() {
+            Some("the cloud's upgrade is not finalized")
+        } else if root.former.as_ref().is_some_and(|former| former.is_overwritten) {
+            Some("the root disk is mirrored or in a group, so that could not be undone")
+        } else {
+            None
+        }
+    }
+
     /// No disk is swapped unless all can be.
     async fn check_again(&self, disks: &[Replacement<'_>]) -> anyhow::Result<()> {
         for disk in disks {
@@ -135,6 +151,15 @@ impl InPlace<'_> {
                 former.await_free(&disk.pool, Action::RestoreInPlace).await?;
                 if let Some(key_id) = disk.target.key_id.as_ref().filter(|_| !former.is_overwritten) {
                     super::undo::note_key(&disk.pool, &former.id, key_id).await?;
+                }
+                if let Some((api, server)) = self.plan.api.zip(self.request.whole_server())
+                    && self.request.is_root(disk.target)
+                    && self.machine_obstacle(disks).is_none()
+                {
+                    FormerMachine::note(api, server, &disk.pool, &former.id).await?;
+                } else if self.plan.api.is_some() {
+                    // An attempt that has failed may have left its note.
+                    FormerMachine::forget(&disk.pool, &former.id).await?;
                 }
             }
         }
@@ -306,12 +331,17 @@ impl Restorer<'_> {
             });
         }
 
+        let is_in_place = request.new_volumes.is_empty();
+        request.name_missing_disks();
+        request.observer.set_unfinished(is_in_place);
+
         let mut hold = None;
         if let Some(api) = plan.api {
             if Hold::is_offered(api).await? {
                 let name = format!("backup {} of {}", request.backup.id.short(), request.backup.item);
                 let name = String::from_iter(name.chars().take(255));
-                hold = Some(Hold::begin(api, &name, &plan.targets, request.observer, self.is_dry_run).await?);
+                let held = Vec::from_iter(plan.targets.iter().map(Target::held));
+                hold = Some(Hold::begin(api, &name, &held, request.observer, self.is_dry_run).await?);
             } else {
                 say::aside(
                     "the cloud's upgrade is not finalized, so it cannot hold the disks: use none of them now",
@@ -329,9 +359,20 @@ impl Restorer<'_> {
 
         let work = InPlace { restorer: self, request, plan: &plan, hold };
         let result = work.run(&mut disks).await;
-        if request.new_volumes.is_empty() {
-            work.report(&disks, result.is_ok()).await?;
+        if !is_in_place {
+            return result;
         }
-        result
+
+        let completed = match plan.api.filter(|_| result.is_ok()) {
+            Some(api) => request.complete(api, &plan.targets, work.machine_obstacle(&disks)).await,
+            None => Ok(()),
+        };
+        work.report(&disks, result.is_ok()).await?;
+        result?;
+
+        completed
+            .context("the disks are restored, but their server's settings may not be: repeat the restore")?;
+        request.observer.set_unfinished(false);
+        Ok(())
     }
 }

@@ -1,22 +1,27 @@
 //! Restores: into the disks that were saved, as a new image, volume or server, and all of a cloud.
 
+mod audit;
 mod buckets;
 mod file_systems;
 pub mod hold;
 mod in_place;
 pub mod leftovers;
+mod machine;
 pub mod new;
+mod new_ports;
+mod new_server;
+pub mod new_volumes;
 mod nfs;
 pub mod observer;
 pub mod plan;
 mod report;
+mod server_in_place;
 mod settings;
 pub mod undo;
 mod whole;
 
 pub use report::Report;
 
-use self::observer::Terminal;
 use crate::Cluster;
 use crate::jobs::backups::{IMAGE_SNAPSHOT, is_whole, is_whole_cloud, with_images};
 use anyhow::{Context, bail, ensure};
@@ -101,7 +106,8 @@ impl Restorer<'_> {
             "an image never changes: `loligo backup dump` gives its file"
         );
         let files = self.repository.files(backup).await?;
-        self.replace(&Request { backup, files: &files, devices, new_volumes: &[], observer: &Terminal }).await
+        self.replace(&Request { backup, files: &files, devices, new_volumes: &[], observer: self.report })
+            .await
     }
 
     /// As the new RBD image `POOL[/NAMESPACE]/IMAGE`.

@@ -3,31 +3,29 @@
 //! A [`Blueprint`] says what will be made. The user's own session creates it, so the cloud applies that
 //! user's quotas and rights. The new volumes are then filled as in a restore in place.
 
-use super::hold::Hold;
-use super::leftovers::{Leftovers, UNFINISHED, unless_gone};
-use super::observer::{Declined, Observer, Terminal};
+use super::audit::Audit;
+use super::leftovers::{Leftovers, UNFINISHED};
+use super::new_server::ServerPlan;
+use super::new_volumes::{Boot, NewVolumes, VolumePlan, find_key, name_volumes};
+use super::observer::{Declined, Observer};
 use super::plan::Request;
 use super::report::{Report, Restored};
-use super::{GIB, Restorer, disks};
+use super::{Restorer, disks, machine};
 use crate::cloud::{self, await_status, items, text};
 use crate::contents::is_generated;
-use crate::key_pair;
-use anyhow::{Context, bail, ensure};
+use crate::saved;
+use anyhow::{Context, ensure};
 use backup::{Backup, Files, size};
-use backup_core::{Kind, Node};
+use backup_api::saved::{Machine, VolumeSettings};
+use backup_core::Kind;
 use cloud_api::IdOf;
-use cloud_api::compute::flavors::Flavor;
-use cloud_api::compute::operator::ServerKey;
 use cloud_api::compute::servers::Server;
-use cloud_api::network::groups::Group;
-use cloud_api::network::networks::Network;
 use cloud_api::network::ports::Port;
 use cloud_api::volume::volumes::Volume;
-use cloud_client::{Api, Nic, ServerDisks, ServerSpec, VolumeAction, VolumeSpec};
+use cloud_client::{Api, ServerAction};
 use runtime::say;
-use serde_json::{Map, Value};
-use std::collections::{BTreeMap, BTreeSet};
-use steward_core::restores::{Created, NAME_CHARS_MAX, NewVolume, free_name};
+use std::collections::BTreeSet;
+use steward_core::restores::{Created, NAME_CHARS_MAX, free_name};
 
 /// What the user has chosen.
 pub struct NewOptions<'a> {
@@ -39,23 +37,6 @@ pub struct NewOptions<'a> {
     pub is_stopped: bool,
 }
 
-struct VolumePlan<'a> {
-    node: &'a Node,
-    /// What the cloud said of the volume. Null for a server's local disk.
-    saved: &'a Value,
-    name: Option<String>,
-    /// The properties of its image, if it is bootable.
-    image: Option<&'a Value>,
-}
-
-struct ServerPlan {
-    name: String,
-    flavor: IdOf<Flavor>,
-    key_pair: Option<ServerKey>,
-    /// The cloud can create a stopped server, and one with any key.
-    is_level_4: bool,
-}
-
 pub struct Blueprint<'a> {
     user: &'a Api,
     /// The steward's session, which outlasts the user's.
@@ -63,32 +44,12 @@ pub struct Blueprint<'a> {
     backup: &'a Backup,
     files: &'a Files,
     observer: &'a dyn Observer,
+    audit: Audit<'a>,
+    /// That of the backup's server, if it has one.
+    machine: Machine,
     /// A server's root disk comes first.
     volumes: Vec<VolumePlan<'a>>,
-    server: Option<ServerPlan>,
-}
-
-/// These fields of an object, where it has them.
-fn pick(object: &Value, names: &[&str]) -> Map<String, Value> {
-    names
-        .iter()
-        .filter(|name| !object[**name].is_null())
-        .map(|name| (name.to_string(), object[*name].clone()))
-        .collect()
-}
-
-/// The fields of an object that hold text.
-fn texts(object: &Value) -> BTreeMap<&str, &str> {
-    let fields = object.as_object().into_iter().flatten();
-    fields.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect()
-}
-
-/// The properties of a saved image that describe a guest's hardware and system.
-fn hardware_properties(image: &Value) -> BTreeMap<&str, &str> {
-    let mut properties = texts(image);
-    properties
-        .retain(|key, _| key.starts_with("hw_") || key.starts_with("os_") && !key.starts_with("os_hash"));
-    properties
+    server: Option<ServerPlan<'a>>,
 }
 
 /// A volume gets its name last, so the cloud's refusal would come after all the work.
@@ -102,21 +63,6 @@ pub fn check_name(name: &str) -> Result<(), Declined> {
     )))
 }
 
-async fn find_flavor(api: &Api, saved_server: &Value) -> anyhow::Result<IdOf<Flavor>> {
-    let wanted = text(&saved_server["flavor"]["original_name"]);
-
-    // An administrator may use the private flavors of other projects, but must ask to see them.
-    let flavors = api.list::<Flavor>(&[("is_public", "None")]).await?;
-    let Some(flavor) = flavors.into_iter().find(|flavor| flavor.summary.name == wanted) else {
-        bail!(Declined::because(format!(
-            "this login sees no flavor {wanted:?}. If it is private, as those of imported guests are, run \
-             `openstack flavor set --project {} {wanted}` as administrator. If it is deleted, make it anew",
-            api.project
-        )));
-    };
-    Ok(flavor.summary.id)
-}
-
 impl<'a> Blueprint<'a> {
     /// Makes the checks that need no new resource. It changes nothing.
     pub async fn of(
@@ -127,38 +73,51 @@ impl<'a> Blueprint<'a> {
         observer: &'a dyn Observer,
     ) -> anyhow::Result<Blueprint<'a>> {
         options.name.map(check_name).transpose()?;
+        let settings = &files.manifest.settings;
         let mut blueprint = Blueprint {
             user: options.api,
             admin,
             backup,
             files,
             observer,
+            audit: Audit::new(admin, observer),
+            machine: saved::machine(settings)?.unwrap_or_else(|| machine::guess(files)),
             volumes: Vec::new(),
             server: None,
         };
 
         let devices = if backup.item.kind == Kind::Server && options.device.is_none() {
-            blueprint.server = Some(blueprint.plan_server(options).await?);
-            Vec::from_iter(items(&files.manifest.settings["devices"]).iter().map(text))
+            blueprint.server = Some(ServerPlan::of(files, options, admin).await?);
+            Vec::from_iter(items(&settings["devices"]).iter().map(text))
         } else {
             ensure!(
                 !options.is_stopped,
                 Declined::because("only a server can stay stopped, and this becomes a volume")
             );
             let only = disks(files).next().map(|(node, _)| node.name.as_str());
-            vec![options.device.or(only).context("it has no disk: `loligo backup dump` gives its files")?]
+            let device =
+                options.device.or(only).context("it has no disk: `loligo backup dump` gives its files")?;
+            ensure!(
+                files.manifest.disks.contains_key(device),
+                Declined::because("the backup has no such disk")
+            );
+            vec![device]
         };
 
         let present = options.api.list::<Volume>(&[]).await?;
         let mut taken = BTreeSet::from_iter(present.into_iter().filter_map(|volume| volume.name));
         for device in devices {
-            let Some(mut volume) = blueprint.plan_volume(device)? else { continue };
+            let Some(mut volume) = blueprint.plan_volume(device).await? else { continue };
+            let saved_name = volume.name.clone();
             volume.name = match options.name.filter(|_| blueprint.server.is_none()) {
                 Some(chosen) => Some(chosen.to_owned()),
-                None => volume.name.map(|saved| free_name(&saved, &taken)),
+                None => {
+                    volume.name.map(|saved| if saved.is_empty() { saved } else { free_name(&saved, &taken) })
+                }
             };
 
-            taken.extend(volume.name.clone());
+            // Saved volumes may share a name.
+            taken.extend(volume.name.clone().filter(|name| Some(name) != saved_name.as_ref()));
             blueprint.volumes.push(volume);
         }
 
@@ -166,45 +125,12 @@ impl<'a> Blueprint<'a> {
         Ok(blueprint)
     }
 
-    async fn plan_server(&self, options: &NewOptions<'_>) -> anyhow::Result<ServerPlan> {
-        let settings = &self.files.manifest.settings;
-        let root = text(&settings["devices"][0]);
-        if !self.files.nodes.contains_key(root) {
-            bail!(Declined::because(format!(
-                "it lacks the root disk {root}, which was in another cluster or project: restore its \
-                 disks one by one"
-            )));
-        }
-
-        let is_level_4 = Hold::is_offered(self.admin).await?;
-        ensure!(is_level_4 || !options.is_stopped, "--stopped needs a cloud whose upgrade is finalized");
-
-        let name = match options.name {
-            Some(chosen) => chosen.to_owned(),
-            None => {
-                let present = self.user.list::<Server>(&[]).await?;
-                free_name(
-                    text(&settings["server"]["name"]),
-                    &present.into_iter().map(|server| server.name).collect(),
-                )
-            }
-        };
-        let flavor = find_flavor(self.user, &settings["server"]).await?;
-
-        let key_pair = key_pair::find(settings, self.user, is_level_4.then_some(self.admin)).await?;
-        if let Some(lost) = settings["server"]["key_name"].as_str().filter(|_| key_pair.is_none()) {
-            self.observer.note(&format!("the key pair {lost:?} is gone, so the new server has none"));
-        }
-        Ok(ServerPlan { name, flavor, key_pair, is_level_4 })
-    }
-
     /// `None` for a disk that the backup lacks, or that the cloud makes anew.
-    fn plan_volume(&self, device: &str) -> anyhow::Result<Option<VolumePlan<'a>>> {
+    async fn plan_volume(&self, device: &str) -> anyhow::Result<Option<VolumePlan<'a>>> {
         let files: &'a Files = self.files;
         let settings = &files.manifest.settings;
         let Some((node, disk)) = files.nodes.get(device).zip(files.manifest.disks.get(device)) else {
-            self.observer
-                .note(&format!("the disk {device} was in another cluster or project, and is left out"));
+            self.observer.leave_out(&format!("the disk {device}"), "it was in another cluster or project");
             return Ok(None);
         };
         if self.server.is_some() && is_generated(disk) {
@@ -212,29 +138,35 @@ impl<'a> Blueprint<'a> {
         }
 
         let saved = &settings["volumes"][device];
-        ensure!(
-            saved["encrypted"] != true,
-            Declined::because(
-                "an encrypted volume has its key in the records: restore it in place, or with its cloud"
-            )
-        );
-
-        let is_local = saved.is_null() && self.backup.item.kind == Kind::Server;
-        let name = if is_local {
-            let server = self.server.as_ref().map_or(self.backup.name(), |server| &server.name);
-            let stem = String::from_iter(server.chars().take(NAME_CHARS_MAX - 1 - device.len()));
-            Some(format!("{stem} {device}"))
-        } else {
-            saved["name"].as_str().filter(|name| !name.is_empty()).map(str::to_owned)
+        let mut plan = VolumePlan {
+            node,
+            saved,
+            settings: VolumeSettings {
+                key: find_key(self.admin, saved).await?,
+                ..saved::volume_settings(saved)
+            },
+            name: saved["name"].as_str().map(str::to_owned),
+            boot: Boot::of(saved),
         };
+        if !saved.is_null() || self.backup.item.kind != Kind::Server {
+            return Ok(Some(plan));
+        }
 
-        let is_bootable =
-            if is_local { settings["devices"][0] == device } else { saved["bootable"] == "true" };
-        let image = match saved.get("volume_image_metadata") {
-            None if self.server.is_some() || is_local => &settings["image"],
-            _ => &saved["volume_image_metadata"],
-        };
-        Ok(Some(VolumePlan { node, saved, name, image: is_bootable.then_some(image) }))
+        // It was one of the server's local disks.
+        let server = self.server.as_ref().map_or(self.backup.name(), |server| &server.name);
+        let stem = String::from_iter(server.chars().take(NAME_CHARS_MAX - 1 - device.len()));
+        plan.name = Some(format!("{stem} {device}"));
+
+        if settings["devices"][0] == device {
+            let mut image_metadata = self.machine.image.clone().unwrap_or_default().properties;
+            image_metadata.extend(self.machine.hardware.clone());
+            plan.boot = Boot { is_bootable: true, image_metadata };
+        }
+        if self.server.is_some() {
+            self.observer
+                .note(&format!("the local disk {device} is a volume now, which outlives the server"));
+        }
+        Ok(Some(plan))
     }
 
     /// Of the new server, or else of the new volume.
@@ -261,130 +193,42 @@ impl<'a> Blueprint<'a> {
         Ok(())
     }
 
+    fn new_volumes(&self) -> NewVolumes<'_> {
+        NewVolumes { user: self.user, admin: self.admin, audit: &self.audit, observer: self.observer }
+    }
+
+    /// A new server takes its hardware from its root volume, whose own settings may have changed since the
+    /// saved server did that. So that volume gets those only when the server is there.
+    fn boot_of_root(&self) -> Option<Boot> {
+        self.server
+            .as_ref()
+            .map(|_| Boot { is_bootable: true, image_metadata: self.machine.hardware.clone() })
+    }
+
     /// Creates the volumes, still empty.
     pub async fn create_volumes(&self, created: &mut Created) -> anyhow::Result<()> {
-        for VolumePlan { node, saved, name, image } in &self.volumes {
-            let spec = VolumeSpec {
-                name: UNFINISHED,
-                description: saved["description"].as_str(),
-                size_gib: node.size.div_ceil(GIB).max(1),
-                volume_type: saved["volume_type"].as_str(),
-                metadata: texts(&saved["metadata"]),
-                source: None,
-            };
-            let id = self.user.create_volume(&spec).await?;
-            created.volumes.push(NewVolume {
-                device: node.name.clone(),
-                id: id.to_string(),
-                name: name.clone(),
-            });
-            self.observer.created(created).await?;
-
-            let volume = await_status(self.admin, &id, |volume| &volume.status, "available").await?;
-            ensure!(!volume.encrypted, Declined::because("its volume type is encrypted now"));
-            if let Some(image) = image {
-                self.user.act_on_volume(&id, VolumeAction::SetBootable).await?;
-                self.user
-                    .act_on_volume(&id, VolumeAction::SetImageMetadata(&hardware_properties(image)))
-                    .await?;
-            }
+        let mut boot_of_root = self.boot_of_root();
+        for plan in &self.volumes {
+            let boot = boot_of_root.take().unwrap_or_else(|| plan.boot.clone());
+            self.new_volumes().create(plan, &boot, created).await?;
         }
-
         Ok(())
     }
 
-    /// A port with these fields, and with the saved one's addresses if they are free.
-    async fn recreate_port(&self, saved: &Value, fields: Map<String, Value>) -> anyhow::Result<IdOf<Port>> {
-        let mut with_addresses = fields.clone();
-        with_addresses.extend(pick(saved, &["mac_address", "fixed_ips"]));
-        if let Ok(id) = self.user.recreate_port(with_addresses).await {
-            return Ok(id);
+    /// Creates the server if there is one, and names in what all new records differ from the saved ones.
+    pub async fn complete(&self, created: &mut Created) -> anyhow::Result<()> {
+        let volumes = self.new_volumes();
+        if let Some((server, boot)) = self.server.as_ref().zip(self.boot_of_root()) {
+            server.create(&self.machine, &self.audit, self.observer, created).await?;
+
+            let root = &self.volumes[0];
+            volumes.change_boot(root, &created.volumes[0].id.as_str().into(), &boot, &root.boot).await?;
         }
 
-        let id = self.user.recreate_port(fields).await?;
-        self.observer
-            .note(&format!("the addresses of port {} are not free, so it gets new ones", text(&saved["id"])));
-        Ok(id)
-    }
-
-    /// A port like the saved one. `None` if its network is gone.
-    async fn create_port(&self, saved: &Value) -> anyhow::Result<Option<IdOf<Port>>> {
-        const SECURITY: &str = "port_security_enabled";
-
-        let id = text(&saved["network_id"]);
-        let Some(network) = unless_gone(self.user.show::<Network>(&id.into()).await)? else {
-            self.observer.note(&format!("the network {id} is gone, so the new server has no port in it"));
-            return Ok(None);
-        };
-
-        // Without a group a port admits less, never more.
-        let mut groups = Vec::new();
-        for group in items(&saved["security_groups"]).iter().map(text) {
-            if unless_gone(self.user.show::<Group>(&group.into()).await)?.is_some() {
-                groups.push(group);
-            } else {
-                self.observer.note(&format!("the security group {group} is gone, and is left out"));
-            }
+        for (plan, new) in self.volumes.iter().zip(&created.volumes) {
+            volumes.audit(plan, new).await?;
         }
-
-        let mut fields = pick(saved, &["network_id", "name", "allowed_address_pairs"]);
-        fields.insert("security_groups".into(), groups.into());
-
-        // Only a network's owner may name it, so it is named only where it differs from the network's.
-        match saved[SECURITY].as_bool().filter(|is_secured| *is_secured != network.port_security_enabled) {
-            None => {}
-            Some(true) => _ = fields.insert(SECURITY.into(), true.into()),
-            Some(false) => {
-                let mut unsecured = fields.clone();
-                unsecured.insert(SECURITY.into(), false.into());
-                if let Ok(id) = self.recreate_port(saved, unsecured).await {
-                    return Ok(Some(id));
-                }
-
-                let port = text(&saved["id"]);
-                self.observer.note(&format!("port {port} had no port security, and its copy has it"));
-            }
-        }
-        self.recreate_port(saved, fields).await.map(Some)
-    }
-
-    /// Creates the server with its ports, if there is one, and waits until it is built.
-    pub async fn create_server(&self, created: &mut Created, is_stopped: bool) -> anyhow::Result<()> {
-        let Some(plan) = &self.server else { return Ok(()) };
-        let settings = &self.files.manifest.settings;
-
-        for saved in items(&settings["ports"]) {
-            created.ports.extend(self.create_port(saved).await?.map(|id| id.to_string()));
-            self.observer.created(created).await?;
-        }
-
-        let saved = &settings["server"];
-        let volumes = created.volumes.iter().map(|volume| IdOf::from(&volume.id)).collect();
-        let spec = ServerSpec {
-            nics: created.ports.iter().map(|id| Nic::Port(id.into())).collect(),
-            key_pair: plan.key_pair.as_ref().filter(|_| plan.is_level_4),
-            key_name: plan.key_pair.as_ref().filter(|_| !plan.is_level_4).map(|key| key.name.as_str()),
-            is_stopped,
-            user_data: saved["OS-EXT-SRV-ATTR:user_data"].as_str(),
-            config_drive: saved["config_drive"] == "True",
-            description: saved["description"].as_str(),
-            metadata: texts(&saved["metadata"]),
-            tags: items(&saved["tags"]).iter().map(text).collect(),
-            ..ServerSpec::new(&plan.name, plan.flavor.clone(), ServerDisks::Volumes(volumes))
-        };
-        let id = self.user.create_server(&spec).await?;
-        created.server = Some(id.to_string());
-        self.observer.created(created).await?;
-
-        let expected = if is_stopped { "shutoff" } else { "active" };
-        let Err(error) = await_status(self.admin, &id, |server| server.status.as_str(), expected).await
-        else {
-            return Ok(());
-        };
-        match self.user.show(&id).await.ok().and_then(|server| server.fault) {
-            Some(fault) => bail!(Declined::because(format!("the new server is in error: {}", fault.message))),
-            None => Err(error),
-        }
+        Ok(())
     }
 
     /// Gives all new volumes their data, or none.
@@ -401,22 +245,6 @@ impl<'a> Blueprint<'a> {
     }
 }
 
-/// Gives filled volumes their names, unless their owner has renamed or deleted them meanwhile.
-pub async fn name_volumes(api: &Api, created: &Created) -> anyhow::Result<()> {
-    for NewVolume { id, name, .. } in &created.volumes {
-        let id = IdOf::<Volume>::from(id);
-        match api.show(&id).await {
-            Ok(volume) if volume.name.as_deref() == Some(UNFINISHED) => {
-                api.rename(&id, name.as_deref()).await?
-            }
-            Err(error) if error.status() != Some(404) => return Err(error.into()),
-            _ => {}
-        }
-    }
-
-    Ok(())
-}
-
 impl Restorer<'_> {
     /// As a new volume or server of the session's project, for a command.
     ///
@@ -424,7 +252,7 @@ impl Restorer<'_> {
     pub async fn as_new(&self, backup: &Backup, options: &NewOptions<'_>) -> anyhow::Result<()> {
         let files = self.repository.files(backup).await?;
         let admin = cloud::log_in(self.cluster.settings().await?.0.cloud.as_ref()).await?;
-        let blueprint = Blueprint::of(backup, &files, options, &admin, &Terminal).await?;
+        let blueprint = Blueprint::of(backup, &files, options, &admin, self.report).await?;
         blueprint.volumes.iter().try_for_each(|volume| self.repository.check_disk(volume.node))?;
         if self.is_dry_run {
             return blueprint.announce(self.report);
@@ -454,7 +282,27 @@ impl Restorer<'_> {
         name_volumes(options.api, &created).await?;
         created.volumes.iter().try_for_each(|volume| report("volume", volume.name.as_deref(), &volume.id))?;
 
-        blueprint.create_server(&mut created, options.is_stopped).await?;
-        created.server.iter().try_for_each(|id| report("server", blueprint.name(), id))
+        if let Err(error) = blueprint.complete(&mut created).await {
+            // They would keep the saved addresses from the next attempt.
+            for port in created.ports.iter().filter(|_| created.server.is_none()) {
+                if let Err(error) = admin.delete(&IdOf::<Port>::from(port)).await {
+                    say::aside(&format!("the port {port} stays: {error}"));
+                }
+            }
+            return Err(error);
+        }
+        let Some((id, plan)) = created.server.as_ref().zip(blueprint.server.as_ref()) else { return Ok(()) };
+        report("server", blueprint.name(), id)?;
+
+        if plan.is_level_4 && !options.is_stopped {
+            let id = IdOf::<Server>::from(id);
+            options
+                .api
+                .act_on_server(&id, ServerAction::Start)
+                .await
+                .context("the new server was not started")?;
+            await_status(&admin, &id, |server| server.status.as_str(), "active").await?;
+        }
+        Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! [`Observer`]: whoever has asked for a restore. [`Declined`]: a refusal that any of them may read.
 
+use super::report::Report;
 use cloud_api::compute::operator::Requester;
 use cloud_client::LocalFuture;
 use std::fmt;
@@ -12,10 +13,14 @@ pub trait Observer {
         None
     }
 
-    /// The result will differ from what was saved.
-    fn note(&self, text: &str) {
-        runtime::say::aside(text);
-    }
+    /// The result differs from what was saved, without a loss.
+    fn note(&self, text: &str);
+
+    /// Something that was saved has not come back, so the restore is incomplete.
+    fn leave_out(&self, item: &str, reason: &str);
+
+    /// While this is true, the restore is incomplete even if its disks are replaced.
+    fn set_unfinished(&self, _is_unfinished: bool) {}
 
     /// So many more bytes are written.
     fn filled(&self, _bytes: u64) {}
@@ -31,9 +36,15 @@ pub trait Observer {
     }
 }
 
-pub struct Terminal;
+impl Observer for Report {
+    fn note(&self, text: &str) {
+        Report::note(self, text);
+    }
 
-impl Observer for Terminal {}
+    fn leave_out(&self, item: &str, reason: &str) {
+        Report::leave_out(self, &item, reason);
+    }
+}
 
 /// A restore cannot be done as it was asked for. Unlike other errors, this one names no store or pool.
 #[derive(Debug)]

@@ -1,11 +1,13 @@
 //! [`Plan`]: which images a restore in place replaces, and what they are to the cloud now.
 
 use super::GIB;
+use super::hold::HeldDisk;
 use super::observer::{Declined, Observer};
 use crate::Cluster;
 use crate::check::owner_id;
-use crate::cloud::{self, Inventory, Resource, text};
+use crate::cloud::{self, Inventory, Resource};
 use crate::contents::is_generated;
+use crate::saved::{describe_volume, volume_label};
 use anyhow::{Context, anyhow, bail, ensure};
 use backup::{Backup, Files};
 use backup_core::{Disk, Kind, Node};
@@ -37,6 +39,16 @@ pub struct Target<'a> {
 impl Target<'_> {
     pub fn image_spec(&self) -> String {
         format!("{}/{}", self.pool, self.image)
+    }
+
+    pub fn held(&self) -> HeldDisk {
+        let Target { pool, image, volume, servers, .. } = self;
+        HeldDisk {
+            pool: pool.clone(),
+            image: image.clone(),
+            volume: volume.clone(),
+            servers: servers.clone(),
+        }
     }
 }
 
@@ -97,20 +109,27 @@ fn has_image(resource: &Resource, pool: &str, image: &str) -> bool {
     resource.disks.iter().any(|disk| disk.cluster.is_none() && disk.pool == pool && disk.image == image)
 }
 
-/// Refuses an image of the cloud whose volume is busy, or whose server is not stopped. Gives the id of its
-/// volume's encryption key.
-pub async fn check_replaceable(api: &Api, pool: &str, image: &str) -> anyhow::Result<Option<String>> {
+/// Refuses an image of the cloud whose volume is busy, or whose server is not stopped. Also gives the id of
+/// its volume's encryption key.
+pub async fn check_replaceable(
+    api: &Api,
+    pool: &str,
+    image: &str,
+) -> anyhow::Result<(HeldDisk, Option<String>)> {
     let inventory = api.inventory().await?;
     let mut claim = Claim::default();
+    let mut disk = HeldDisk { pool: pool.to_owned(), image: image.to_owned(), ..HeldDisk::default() };
 
     if let Some(volume) = inventory.volumes.iter().find(|volume| has_image(volume, pool, image)) {
         claim.present = Some(volume_facts(&cloud::volume(api, &volume.id.as_str().into()).await?));
+        disk.volume = Some(volume.id.clone());
     }
     for server in inventory.servers.iter().filter(|server| has_image(server, pool, image)) {
         claim.holders.push(holder(api, server).await?);
+        disk.servers.push(server.id.clone());
     }
     claim.check().map_err(|refusal| Refused { disk: format!("{pool}/{image}"), refusal })?;
-    Ok(claim.present.and_then(|volume| volume.key_id))
+    Ok((disk, claim.present.and_then(|volume| volume.key_id)))
 }
 
 impl<'a> Request<'a> {
@@ -176,7 +195,7 @@ impl<'a> Request<'a> {
                 .find(|volume| has_image(volume, &target.pool, &target.image)));
         };
 
-        let name = format!("volume {:?} ({id})", text(&saved["name"]));
+        let name = volume_label(saved);
         let Some(volume) = inventory.volumes.iter().find(|volume| volume.id == id) else {
             let advice = "--new makes it anew, and --disk restores the other disks";
             bail!(Declined { reason: format!("{name} is deleted"), advice });
@@ -199,7 +218,7 @@ impl<'a> Request<'a> {
         target: &mut Target<'_>,
         claim: &mut Claim,
     ) -> anyhow::Result<()> {
-        target.description = format!("volume {:?} ({})", volume.name, volume.id);
+        target.description = describe_volume(&volume.id, &volume.name);
         let disk = volume.disks.iter().find(|disk| disk.cluster.is_none());
         let disk = disk.with_context(|| format!("{} is not in this cluster", target.description))?;
         target.pool.clone_from(&disk.pool);

@@ -1,20 +1,29 @@
 //! `loligo backup undo-restore`: an image that a restore has put into RBD's trash becomes the disk again.
 //!
 //! It leaves the trash under a name of its own, and is then swapped in as a staging image is. That name is no
-//! staging image's, since whoever cleans up after a restore deletes staging images.
+//! staging image's, since whoever cleans up after a restore deletes staging images. For the same reason this
+//! process swaps, and the cloud only holds the disk's servers and volume meanwhile.
 
-use super::plan::check_replaceable;
+use super::hold::{HeldDisk, Hold};
+use super::in_place::HOLD_WAIT;
+use super::machine;
+use super::plan::{Refused, check_replaceable};
 use super::report::{Report, Restored};
+use super::server_in_place::FormerMachine;
 use crate::check::{RETURNING, owner_id};
 use crate::{Cluster, cloud};
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
 use backup::holders::Action;
 use backup::replace::{self, FORMER_KEPT_DAYS, Former};
+use cloud_client::Api;
 use rados::{Errno, Local, Pool};
 use rbd::{Header, LocalImage, Open, directory, metadata, names};
 use runtime::say;
+use std::time::Duration;
+use steward_core::ownership::Refusal;
 use steward_core::text::quote;
+use tokio::time::{Instant, sleep};
 
 /// The key of the metadata in which a former image names the encryption key that opens it.
 const KEY_NOTE: &str = "loligo.encryption_key_id";
@@ -90,61 +99,187 @@ async fn check_swap(pool: &Pool<Local>, image: &str, present: &Former, id: &str)
     Ok(())
 }
 
+/// What the cloud has of a disk whose restore is undone.
+struct CloudDisk {
+    api: Api,
+    disk: HeldDisk,
+    /// The id of its volume's encryption key.
+    key_id: Option<String>,
+}
+
+impl CloudDisk {
+    /// Refuses one that is in use. It waits for the hold of a killed command to end.
+    async fn when_free(api: Api, pool: &str, image: &str) -> anyhow::Result<CloudDisk> {
+        let deadline = Instant::now() + HOLD_WAIT;
+        loop {
+            let checked = check_replaceable(&api, pool, image).await;
+            let refused = checked.as_ref().err().and_then(|error| error.downcast_ref::<Refused>());
+            if refused.is_none_or(|refused| refused.refusal != Refusal::Restoring)
+                || Instant::now() > deadline
+            {
+                let (disk, key_id) = checked?;
+                return Ok(CloudDisk { api, disk, key_id });
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn hold(&self, report: &Report) -> anyhow::Result<Option<Hold<'_>>> {
+        let HeldDisk { image, volume, servers, .. } = &self.disk;
+        if volume.is_none() && servers.is_empty() || !Hold::is_offered(&self.api).await? {
+            return Ok(None);
+        }
+
+        let name = format!("the former disk of {image:.200}");
+        Hold::begin(&self.api, &name, std::slice::from_ref(&self.disk), report, false).await.map(Some)
+    }
+}
+
+/// The swap of a disk with its former image.
+struct Exchange<'a> {
+    pool: &'a Pool<Local>,
+    image: &'a str,
+    /// Of the former image.
+    id: &'a str,
+    /// That image's name in the trash.
+    label: &'a str,
+    present: &'a Former,
+}
+
+impl Exchange<'_> {
+    /// Makes the checks, and notes on the present image what a second undoing needs.
+    async fn prepare(&self, cloud: Option<&CloudDisk>) -> anyhow::Result<()> {
+        let Exchange { pool, image, id, present, .. } = *self;
+        check_swap(pool, image, present, id).await?;
+        let Some(cloud) = cloud else { return Ok(()) };
+
+        if let Some(key_id) = &cloud.key_id {
+            check_key(pool, id, key_id).await?;
+            note_key(pool, &present.id, key_id).await?;
+        }
+        if let Some(former) = FormerMachine::find(pool, id).await?
+            && cloud.disk.servers.contains(&former.server)
+        {
+            return FormerMachine::note(&cloud.api, &former.server, pool, &present.id).await;
+        }
+        FormerMachine::forget(pool, &present.id).await
+    }
+
+    async fn run(&self, cloud: Option<&CloudDisk>, is_clouds: bool) -> anyhow::Result<()> {
+        let Exchange { pool, image, id, label, present } = *self;
+        let returning = format!("{label}{RETURNING}");
+
+        // The name opens the former disk already if an earlier command was interrupted in its swap.
+        let has_begun = present.id == id;
+        if !has_begun {
+            self.prepare(cloud).await?;
+        }
+
+        let swap = async {
+            if !has_begun {
+                match directory::trash_restore(pool, id, &returning).await {
+                    Ok(()) | Err(Errno::ENOENT) => {}
+                    Err(e) => return Err(e).with_context(|| format!("cannot take {id} out of the trash")),
+                }
+                if is_clouds {
+                    grow(pool, id, Header::load(pool, &present.id, true).await?.size).await?;
+                }
+            }
+
+            anyhow::Ok(replace::replace(pool, image, &returning, id, label).await?)
+        };
+        swap.await.context("the swap has not ended: mend the cause, and repeat the command")
+    }
+
+    /// The same, while the cloud keeps the disk's servers and volume still.
+    async fn run_held(&self, cloud: &CloudDisk, hold: Hold<'_>) -> anyhow::Result<()> {
+        let result = tokio::select! {
+            lost = hold.keep() => Err(lost),
+            done = self.run(Some(cloud), true) => done,
+        };
+
+        // The cloud finds the image in its place already, and records the restore as done.
+        let ended = match result {
+            Ok(()) => hold.swap(&[self.id.to_owned()]).await.and_then(|swapped| swapped),
+            Err(_) => hold.cancel().await,
+        };
+        if let Err(error) = ended {
+            say::aside(&format!("the cloud may hold the disk for another minute: {error:#}"));
+        }
+        result
+    }
+}
+
+/// Gives a server the machine that it had with the root disk `id`, which it has again.
+async fn return_machine(cloud: &CloudDisk, pool: &Pool<Local>, id: &str) -> anyhow::Result<()> {
+    let former = FormerMachine::find(pool, id).await?;
+    if let Some(former) = former.filter(|former| cloud.disk.servers.contains(&former.server)) {
+        let outcome = machine::set(&cloud.api, &former.server.as_str().into(), &former.machine).await;
+        let outcome = outcome.and_then(|outcome| outcome.map_err(|refusal| anyhow!(refusal.message)));
+        outcome.context(
+            "the server lacks its former hardware and TPM: mend the cause, and repeat the command",
+        )?;
+    }
+    FormerMachine::forget(pool, id).await
+}
+
 /// Swaps the disk at `POOL[/NAMESPACE]/IMAGE` with its former image `id`. It can be repeated.
 pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str, report: &Report) -> anyhow::Result<()> {
     let (pool_name, image) = image_spec.rsplit_once('/').context("write POOL/IMAGE")?;
     let pool = pool(&cluster.rados, pool_name).await?;
+    let cloud_disk = async || -> anyhow::Result<Option<CloudDisk>> {
+        let Some(link) = cluster.settings().await?.0.cloud else { return Ok(None) };
+        CloudDisk::when_free(cloud::log_in(Some(&link)).await?, pool_name, image).await.map(Some)
+    };
+    let line = format!("{image_spec} is its former disk {id} again");
+
+    // An earlier command has ended between the disk and its server.
+    if directory::name_of(&pool, id).await.is_ok_and(|name| name == image)
+        && FormerMachine::find(&pool, id).await?.is_some()
+        && let Some(cloud) = cloud_disk().await?
+    {
+        return_machine(&cloud, &pool, id).await?;
+        return report.add(Restored::new("rbd", image_spec), &line);
+    }
 
     let label = trash_label(&pool, id).await?;
     let has_cloud_label = label.strip_suffix(".deleted") == Some(image);
     ensure!(has_cloud_label || label == image, "{id} is no former disk of {image}, but was {label}");
     let is_clouds = has_cloud_label || owner_id(image).is_some();
-    let returning = format!("{label}{RETURNING}");
 
     replace::resume(&pool, image, &label).await?;
     let present = Former::find(&pool, image).await?;
     let present = present.with_context(|| format!("{image_spec} does not exist: use `rbd trash restore`"))?;
-
-    // The name opens the former disk already if an earlier command was interrupted in its swap.
     let has_begun = present.id == id;
-    if !has_begun {
-        let mut key_id = None;
-        if is_clouds && let Some(link) = cluster.settings().await?.0.cloud {
-            key_id = check_replaceable(&cloud::log_in(Some(&link)).await?, pool_name, image).await?;
-        }
-        check_swap(&pool, image, &present, id).await?;
 
-        if let Some(key_id) = key_id {
-            check_key(&pool, id, &key_id).await?;
-            note_key(&pool, &present.id, &key_id).await?;
-        }
+    // A swap that has begun must end, whatever has become of the server.
+    let cloud = if is_clouds && !has_begun { cloud_disk().await? } else { None };
+    let exchange = Exchange { pool: &pool, image, id, label: &label, present: &present };
+    match &cloud {
+        Some(cloud) => match cloud.hold(report).await? {
+            Some(hold) => exchange.run_held(cloud, hold).await?,
+            None => exchange.run(Some(cloud), is_clouds).await?,
+        },
+        None => exchange.run(None, is_clouds).await?,
     }
-
-    let swap = async {
-        if !has_begun {
-            match directory::trash_restore(&pool, id, &returning).await {
-                Ok(()) | Err(Errno::ENOENT) => {}
-                Err(e) => return Err(e).with_context(|| format!("cannot take {id} out of the trash")),
-            }
-            if is_clouds {
-                grow(&pool, id, Header::load(&pool, &present.id, true).await?.size).await?;
-            }
-        }
-
-        anyhow::Ok(replace::replace(&pool, image, &returning, id, &label).await?)
-    };
-    swap.await.context("the swap has not ended: mend the cause, and repeat the command")?;
 
     let former_id = (!has_begun).then(|| present.id.clone());
-    let restored = Restored { former_id, ..Restored::new("rbd", image_spec) };
-    report.add(restored, &format!("{image_spec} is its former disk {id} again"))?;
-    if has_begun {
-        return Ok(());
+    report.add(Restored { former_id, ..Restored::new("rbd", image_spec) }, &line)?;
+
+    if !has_begun {
+        // `rbd trash purge` leaves an image that has snapshots. The cloud removes those of its own.
+        if !has_cloud_label
+            && let Err(e) = replace::remove_snapshots(&pool, &present.id, SNAPSHOT_PREFIX).await
+        {
+            say::aside(&format!("the replaced disk keeps its snapshots {SNAPSHOT_PREFIX}*: {e}"));
+        }
+        report.say(&advice(image_spec, &present.id))?;
     }
 
-    // `rbd trash purge` leaves an image that has snapshots. The cloud removes those of its own.
-    if !has_cloud_label && let Err(e) = replace::remove_snapshots(&pool, &present.id, SNAPSHOT_PREFIX).await {
-        say::aside(&format!("the replaced disk keeps its snapshots {SNAPSHOT_PREFIX}*: {e}"));
+    if FormerMachine::find(&pool, id).await?.is_some()
+        && let Some(cloud) = cloud_disk().await?
+    {
+        return_machine(&cloud, &pool, id).await?;
     }
-    report.say(&advice(image_spec, &present.id))
+    Ok(())
 }

@@ -10,7 +10,7 @@ use cloud_api::IdOf;
 use cloud_api::volume::backups::Backup;
 use cloud_api::volume::snapshots::Snapshot;
 use cloud_api::volume::types::VolumeType;
-use cloud_api::volume::volumes::Volume;
+use cloud_api::volume::volumes::{self, Volume};
 use cloud_client::{Api, Call, VolumeAction, VolumeSource, VolumeSpec};
 use http_core::Fault;
 
@@ -121,13 +121,10 @@ impl Common<'_> {
         Cell::bytes(self.size_gib << 30)
     }
 
-    /// A root volume that compute has made has no name. It goes by its image, and the beginning of its id.
     fn label(&self) -> String {
         let id = self.item.key();
-        match self.volume.and_then(|volume| volume.image_metadata.as_ref()?.get("image_name")) {
-            Some(image) if self.name.trim().is_empty() => format!("{image} root disk {id:.8}"),
-            _ => name_or_id(self.name, id),
-        }
+        let image_name = self.volume.and_then(|volume| volume.image_metadata.as_ref()?.get("image_name"));
+        name_or_id(&volumes::label(id, self.name, image_name.map(String::as_str)), id)
     }
 
     fn cells(&self) -> Vec<Cell> {

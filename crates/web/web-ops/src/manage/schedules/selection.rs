@@ -90,7 +90,7 @@ fn of_cloud(inventory: &Inventory, projects: &BTreeMap<String, String>) -> [Choi
     };
     let servers = inventory.servers.iter().filter(|server| !server.disks.is_empty());
 
-    // A server's first volume has no name, as a rule.
+    // The inventory labels a nameless volume only if it was made of an image.
     let uses = servers.clone().flat_map(|server| server.disks.iter().map(move |disk| (server, disk)));
     let uses: BTreeMap<&str, _> = uses
         .filter_map(|(server, disk)| Some((disk.volume.as_deref()?, (&server.name, &disk.device))))

@@ -24,9 +24,9 @@ const IN_PLACE: &str = "\
     since is lost. They are replaced together when all data is read, so a restore that fails before that \
     changes nothing.";
 const NEW_SERVER: &str = "\
-    A new server is made in this project, with the saved flavor, key pair, networks and security groups. \
+    A new server is made in this project, with the saved hardware, key pair, networks and security groups. \
     Each disk below becomes a new volume, and counts against the project's quotas. The server gets its \
-    former fixed addresses if they are free, and no floating IP.";
+    former addresses and floating IPs if they are free.";
 const NEW_VOLUME: &str =
     "A new volume is made in this project, and counts against its quotas. Nothing that exists is changed.";
 
@@ -175,6 +175,7 @@ fn badge(restore: &Restore) -> Cell {
                 (u128::from(restore.bytes_done) * 100 / u128::from(restore.bytes_total.max(1))).min(99);
             Cell::badge(format!("Restoring {percent} %"), Tone::Busy)
         }
+        RestoreStatus::Done if !restore.left_out.is_empty() => Cell::badge("Incomplete", Tone::Warn),
         RestoreStatus::Done => Cell::badge("Done", Tone::Ok),
         RestoreStatus::Failed => Cell::badge("Failed", Tone::Bad),
     }
@@ -208,8 +209,11 @@ pub async fn show(s: &Session, id: &str) -> Outcome {
         _ => page.live(Live::OnChange),
     };
 
-    let failure = restore.reason.iter().map(|reason| Block::Notice(Tone::Bad, reason.clone()));
-    let notes = restore.notes.iter().map(|note| Block::Notice(Tone::Warn, note.clone()));
+    let failures = restore.reason.iter().chain(&restore.left_out);
+    let failures = failures.map(|text| Block::Notice(Tone::Bad, text.clone()));
+    let notes = restore.notes.iter().filter(|note| !restore.left_out.contains(note));
+    let notes = Vec::from_iter(notes.map(String::as_str)).join("\n");
+    let notes = (!notes.is_empty()).then_some(Block::Log("Other differences from the backup", notes));
     let facts = vec![
         ("How", how(&restore)),
         (
@@ -225,7 +229,7 @@ pub async fn show(s: &Session, id: &str) -> Outcome {
     ];
     let detail = restore.detail.clone().map(|detail| Block::Log("The whole error", detail));
 
-    Ok(failure.chain(notes).chain([Block::Facts(facts)]).chain(detail).fold(page, Page::with).into())
+    Ok(failures.chain([Block::Facts(facts)]).chain(notes).chain(detail).fold(page, Page::with).into())
 }
 
 async fn list(s: &Session, path: &str) -> Vec<Restore> {
@@ -248,15 +252,15 @@ pub async fn section(s: &Session, path: &str) -> Option<Section> {
     (!restores.is_empty()).then(|| Section::new("Restores").with(table))
 }
 
-/// The restores that run, and those that have just failed and were not repeated.
+/// The restores that run, and those that have just failed or ended incomplete, and were not repeated.
 pub async fn work(s: &Session) -> Vec<Work> {
     let now = i64::from(runtime::System::now().sec);
     let restores = list(s, "/restores").await;
 
     let is_shown = |(position, restore): &(usize, &Restore)| match restore.status {
         RestoreStatus::Running => true,
-        RestoreStatus::Done => false,
-        RestoreStatus::Failed => {
+        RestoreStatus::Done if restore.left_out.is_empty() => false,
+        RestoreStatus::Done | RestoreStatus::Failed => {
             let is_repeated = restores[..*position].iter().any(|newer| newer.backup_id == restore.backup_id);
             !is_repeated && restore.ended_at.is_some_and(|ended| now - ended.as_second() < STRIP_SECONDS)
         }
@@ -264,7 +268,7 @@ pub async fn work(s: &Session) -> Vec<Work> {
     let entry = |(_, restore): (usize, &Restore)| Work {
         subject: link(restore),
         state: badge(restore),
-        reason: restore.reason.clone().unwrap_or_default(),
+        reason: restore.reason.iter().chain(&restore.left_out).next().cloned().unwrap_or_default(),
     };
     restores.iter().enumerate().filter(is_shown).take(STRIP_MAX).map(entry).collect()
 }
