@@ -143,7 +143,12 @@ pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
 
     jobs.extend(SCENARIOS.iter().map(|row| scenario(row, &last.number)));
     for row in SCRIPTS {
-        jobs.extend(jobs_of(row)?);
+        if row.0 == "steward/round_trip" {
+            let seeds = format!("{first_seed}..{}", first_seed + 200);
+            jobs.push(long_form(row).reading("tests/round_trip/").env("LOLIGO_SEEDS", &seeds));
+        } else {
+            jobs.extend(jobs_of(row)?);
+        }
     }
 
     Ok(jobs)
