@@ -115,7 +115,8 @@ disk, store, history = DISK_GIB // 10, STORE_GIB // 10, NIGHTS // 10
 base = measure("base", disk, store, history).nightly
 show(f"a disk of {disk} GiB, a store of {store} GiB, {history} backups", base)
 
-for what, sizes in {"disk": (DISK_GIB, store, history), "store": (disk, STORE_GIB, history), "history": (disk, store, NIGHTS)}.items():
+tenfold = {"disk": (DISK_GIB, store, history), "store": (disk, STORE_GIB, history), "history": (disk, store, NIGHTS)}
+for what, sizes in tenfold.items():
     cost = measure(what, *sizes).nightly
     print(f"ten times the {what}, times the time\t{cost.seconds / base.seconds}")
     print(f"ten times the {what}, times the CPU time\t{cost.cpu_seconds / base.cpu_seconds}")

@@ -117,4 +117,5 @@ class SyntheticStore:
             top = self.put_tree([folder("disk", disk)])
 
             self.flush_index()
-            self.put_file("snapshots", {"time": TIME, "tree": top, "paths": ["/rbd/old/disk"], "hostname": "old", "tags": ["schedule=old"]})
+            snapshot = {"time": TIME, "tree": top, "paths": ["/rbd/old/disk"], "hostname": "old", "tags": ["schedule=old"]}
+            self.put_file("snapshots", snapshot)
