@@ -383,3 +383,26 @@ def test_a_volume_that_is_mirrored_by_its_journal_does_not_move(own_site):
     own_site.act(volume, "os-retype", new_type="fast", migration_policy="on-demand")
     own_site.volumes.await_message(volume, "is mirrored")
     disk.expect("kept")
+
+
+@pytest.mark.long
+def test_a_deleted_parent_goes_with_its_last_clone_or_when_that_is_flattened(site):
+    def is_trashed(volume):
+        return any(volume in entry["name"] for entry in rbd.RBD().trash_list(site.pools["volumes"]))
+
+    parents = [site.new_volume("shared")[0] for _ in range(2)]
+    deleted, flattened = (site.volumes.create("clone", source_volid=parent) for parent in parents)
+    for parent in parents:
+        site.delete(parent)
+    site.await_sweep()
+    assert [is_trashed(parent) for parent in parents] == [True, True]
+
+    site.delete(deleted)
+    wait_until("the first parent to go", lambda: not is_trashed(parents[0]))
+
+    survivor = Disk(site, f"volume-{flattened}")
+    with survivor.open() as image:
+        image.flatten()
+    site.await_sweep()
+    wait_until("the second parent to go", lambda: not is_trashed(parents[1]))
+    survivor.expect("shared")
