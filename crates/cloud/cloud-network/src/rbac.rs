@@ -7,7 +7,7 @@ use crate::input::{self, fault, forbidden, invalid};
 use crate::lists;
 use crate::policy as rule;
 use crate::quotas;
-use crate::sharing::{check_unused, is_stored, owner};
+use crate::sharing::{check_unused, grants, is_stored, owner};
 use crate::visibility::Visibility;
 use cloud_api::network::rbac as api;
 use cloud_api::network::{One, Page, Resource};
@@ -18,6 +18,18 @@ use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, Owned, State, ToChange, uuid_of};
 use http_core::Fault;
 use levels::CloudLevel;
+
+/// Who gets a subnet pool takes addresses in its scope, so a third project's scope must be open to it.
+fn check_scope_is_shared(all: &Tables, policy: &RbacPolicy) -> Result<(), Fault> {
+    let Some(pool) = all.pools.get(&policy.object) else { return Ok(()) };
+    let Some(scope) = pool.scope.as_ref().and_then(|id| all.scopes.get(id)) else { return Ok(()) };
+
+    let is_own = scope.project == pool.project || scope.project == policy.target;
+    if is_own || scope.shared || grants(all, &scope.id, Access::Shared, &policy.target) {
+        return Ok(());
+    }
+    Err(invalid(format!("the target project has no access to the address scope {}", scope.id)))
+}
 
 /// The policies that the fields of the caller's resources stand for.
 fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
@@ -129,6 +141,7 @@ fn replace(
             ));
         }
 
+        check_scope_is_shared(all, &new)?;
         all.rbac.put(new);
         open |= is_for_all;
     }

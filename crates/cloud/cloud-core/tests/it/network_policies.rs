@@ -68,6 +68,22 @@ fn a_shared_network_is_used_by_its_target_and_changed_by_its_owner() {
 }
 
 #[test]
+fn a_shared_pool_does_not_pass_on_another_projects_address_scope() {
+    let pass_on = share("subnetpool", "$inner", "shared", "third");
+    let script = format!(
+        r#"stranger 201 POST address-scopes {{"address_scope":{{"ip_version":4}}}} => outer
+        stranger 201 {}
+        member 201 POST subnetpools {{"subnetpool":{{"prefixes":["10.99.0.0/16"],"address_scope_id":"$outer"}}}} => inner
+        member 400 {pass_on}
+        stranger 201 {}
+        member 201 {pass_on}"#,
+        share("address_scope", "$outer", "shared", "$project"),
+        share("address_scope", "$outer", "shared", "third"),
+    );
+    play(&mut Scene::default(), &script);
+}
+
+#[test]
 fn the_owner_of_a_network_sees_and_deletes_another_projects_port_and_changes_nothing_of_it() {
     let script = format!(
         r#"member 201 {}
