@@ -7,6 +7,7 @@ LOLIGO_RECORD=1 the shrunk sequences join the recorded ones, and so does one for
 import os
 import sys
 import tempfile
+from collections import Counter
 from pathlib import Path
 
 from differential.cloud import tester, zed
@@ -27,14 +28,25 @@ def record(campaign: Campaign, ours: Loligo, shrunk: list[recorded.Recording]) -
     for recording in recordings:
         replay.check(recording)
 
-    recordings += [tester.shrink(campaign, campaign.listed[entry]) for entry in replay.stale() if entry in campaign.listed]
+    # CI pays for each sequence, so one shows as many entries as it can.
+    wanted = [campaign.listed[entry] for entry in replay.stale() if entry in campaign.listed]
+    while wanted:
+        titles = Counter(title for findings in wanted for title in {finding.recording.title for finding in findings})
+        best = max(sorted(titles), key=titles.__getitem__)
+        firsts = [next((finding for finding in findings if finding.recording.title == best), None) for findings in wanted]
+        recordings.append(tester.cut(campaign, [finding for finding in firsts if finding]))
+        wanted = [findings for findings, first in zip(wanted, firsts, strict=True) if not first]
+
     recorded.save(tester.RECORDED, recordings + shrunk)
 
 
 def compare(ours: Loligo, stock: Stock) -> int:
     campaign = tester.campaign(ours, stock)
-    for seed in seeds(range(4 * len(THEMES))):
+    for count, seed in enumerate(seeds(range(4 * len(THEMES))), start=1):
         campaign.check(tester.cached(stock.zed.dir / "answers", stock, seed))
+        if count % len(THEMES) == 0:
+            print(f"{campaign.sent} calls, {len(campaign.unlisted)} unlisted differences", flush=True)
+
     print(tester.coverage(campaign, tester.shared_routes(ours)), campaign.faults(), sep="\n", flush=True)
 
     shrunk = [tester.shrink(campaign, findings) for findings in list(campaign.unlisted.values())[:SHRUNK_MAX]]

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from differential.cloud import world
-from differential.cloud.decks import ALIASES, OPERATIONS, PROXY_VERSION, THEMES, Theme
+from differential.cloud.decks import ALIASES, OPERATIONS, PROXY_VERSION, Theme, theme_of
 from differential.cloud.templates import Maybe, Mix, Often, One, Operation
 from differential.engine.calls import Answer, Call, ref
 
@@ -71,7 +71,7 @@ class Draft:
 class Draw:
     def __init__(self, seed: int, send: Callable[[Call], Answer]) -> None:
         self.random = random.Random(seed)
-        self.theme: Theme = THEMES[seed % len(THEMES)]
+        self.theme: Theme = theme_of(seed)
         self.send = send
         self.things = [Thing(kind, name, project, is_fixed=is_fixed) for kind, name, project, is_fixed in world.THINGS]
         self.recent: list[Thing] = []
@@ -80,7 +80,6 @@ class Draw:
         self.sent = 0
         self.names = 0
         self.depth = 0
-        self.has_tight_quotas = False
 
         named = {thing.name: thing for thing in self.things}
         for net, project in enumerate(OTHER, start=1):
@@ -174,10 +173,6 @@ class Draw:
             if relation == "admin" and operation.makes and operation.by != "admin":
                 relation = "owner"
 
-        # Ours would come back with its former id, and stock's with a new one.
-        if relation == "admin" and operation.label == "delete_security_group" and subjects[0].name in world.DEFAULT_GROUPS:
-            relation = "owner"
-
         near = [*subjects[-1:], *draft.focus, *self.recent[:1]]
         owner = draft.project or next((thing.project for thing in near if thing.project in OTHER), "a")
         draft.project = OTHER[owner] if relation == "other" else owner
@@ -195,7 +190,7 @@ class Draw:
         uses = own | {other.scope for thing in changeable for other in thing.links}
 
         is_list = operation.method == "GET" and not changeable
-        if is_list or self.has_tight_quotas:
+        if is_list:
             uses |= {f"{HOME.get(operation.path.split('/')[1], operation.service)}/"}
 
         is_read = operation.method == "GET" and not CHANGING_GET.search(operation.path)
@@ -297,8 +292,6 @@ class Draw:
                 if thing.kind == operation.takes:
                     thing.project = draft.project
                     used.insert(0, thing)
-        if operation.label.startswith(("tighten", "loosen")):
-            self.has_tight_quotas = operation.label.startswith("tighten")
 
         focus = [thing for thing in used if not thing.is_fixed or thing.kind in world.MAY_BE_NAMED]
         self.recent = [*focus, *self.recent][:12]

@@ -1,7 +1,9 @@
 """Turns the body of an answer into facts that two clouds can share."""
 
+import hmac
 import json
 import re
+from base64 import b64encode
 from collections.abc import Iterator
 from typing import Any
 
@@ -23,8 +25,13 @@ OPAQUE = re.compile(
 )
 # Stock has no agents, which would bring these up.
 AGENTS_STATUS = re.compile(r"/(ports?|floatingips?|trunks?)(/port_details)?/status")
+SHARED_NAMES = (None, "", "default")
 # Marks a number that is an id, so that equal numbers elsewhere are not taken for it.
 NUMBER = "~"
+# The only fact of a refusal. It is not compared, but tells one reason from another.
+ERROR = "error"
+CONSOLE_TOKEN = re.compile(r"token(?:=|%3D)([\w.-]+)")
+SIGNED = b"GET\nexample.org\n/\nSignatureMethod=HmacSHA256&SignatureVersion=2"
 
 
 def mask(fact: str, value: str) -> str:
@@ -44,6 +51,8 @@ def of_body(body: Any, names: Names, is_ordered: bool) -> dict[str, str]:
         is_of_agents = AGENTS_STATUS.fullmatch(path) or AGENTS_STATUS.fullmatch(envelope + path)
         if OPAQUE.fullmatch(key) or is_of_agents or (key == "id" and isinstance(value, int)):
             yield path, "<opaque>"
+        elif key == "block_device_mapping" and isinstance(value, str):
+            yield from leaves(json.loads(value), path, key)
         elif key.endswith("links"):
             yield path, links(value)
         elif isinstance(value, dict) and value:
@@ -59,8 +68,13 @@ def of_body(body: Any, names: Names, is_ordered: bool) -> dict[str, str]:
             yield path, json.dumps(value) if is_ambiguous else mask(path, names.symbolic(str(value)))
 
     def items(values: list[Any], path: str) -> Iterator[tuple[str, str]]:
+        is_page = is_ordered and path.count("/") == 1
+        if is_page:
+            # Random ids decide among equal names.
+            values = [{"name": item["name"]} if item.get("name", "?") in SHARED_NAMES else item for item in values]
+
         keyed = [(name_of(item), sorted(leaves(item, "", ""))) for item in values]
-        if not (is_ordered and path.count("/") == 1):
+        if not is_page:
             keyed.sort()
 
         yield path, " ".join(name or "?" for name, _ in keyed)
@@ -75,6 +89,16 @@ def of_body(body: Any, names: Names, is_ordered: bool) -> dict[str, str]:
         return name if REFERENCE.fullmatch(name) else ""
 
     return {} if body is None else dict(leaves(body, "", ""))
+
+
+def error_text(body: Any) -> str:
+    """Each service has an envelope of its own, and Glance's is a page of HTML."""
+    while isinstance(body, dict | list) and body:
+        named = [body[key] for key in ("message", "detail") if key in body] if isinstance(body, dict) else body
+        body = named[0] if named else next(iter(body.values()))
+
+    text = body.decode(errors="replace") if isinstance(body, bytes) else str(body)
+    return " ".join(re.sub(r"<[^>]*>", " ", text).split())[:300]
 
 
 def links(value: Any) -> str:
@@ -102,4 +126,14 @@ def results(body: Any) -> dict[str, str]:
     found = {key: made[key] for key in ("auth_key", "secret", "backup_url", "backup_service") if made.get(key)}
     if made_id is not None:
         found["id"] = f"{NUMBER}{made_id}" if isinstance(made_id, int) else made_id
+    if "access" in made:
+        found |= signatures(made["secret"])
+    if token := CONSOLE_TOKEN.search(made.get("url") or ""):
+        found["id"] = token[1]
     return found
+
+
+def signatures(secret: str) -> dict[str, str]:
+    """Of the one request that the decks show with an EC2 key: as S3 signs it, and as EC2 does."""
+    digests = {"s3_signature": "sha1", "ec2_signature": "sha256"}
+    return {name: b64encode(hmac.digest(secret.encode(), SIGNED, digest)).decode() for name, digest in digests.items()}

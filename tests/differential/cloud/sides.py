@@ -1,8 +1,10 @@
 """The two clouds, each of which returns to the same world before a sequence."""
 
 import contextlib
+import functools
 import http.client
 import json
+import re
 import shutil
 import time
 import urllib.parse
@@ -72,13 +74,15 @@ class Cloud(Side):
     def ask(self, service: str, method: str, path: str, body: Any = None, caller: str = "admin") -> Any:
         """It must succeed."""
         if caller not in self.sessions:
-            self.log_in(caller, world.PASSWORD, world.USERS[caller][1])
+            self.log_in(caller)
 
         response = self.request(self.sessions[caller], service, method, path, body)
         assert response.status < 300, f"{method} {path}: {response.status} {response.body}"
         return response.body
 
-    def log_in(self, user: str, password: str, project: str) -> None:
+    def log_in(self, user: str) -> None:
+        password = self.password if user == "admin" else world.PASSWORD
+        project = "admin" if user == "admin" else world.USERS[user][1]
         domain = {"id": "default"}
         identity = {"methods": ["password"], "password": {"user": {"name": user, "password": password, "domain": domain}}}
         body = {"auth": {"identity": identity, "scope": {"project": {"name": project, "domain": domain}}}}
@@ -89,15 +93,15 @@ class Cloud(Side):
         self.sessions[user] = Session(response.headers["X-Subject-Token"], token["user"]["id"], token["project"]["id"])
 
     def make_world(self) -> dict[str, str]:
-        self.log_in("admin", self.password, "admin")
+        self.log_in("admin")
         admin = self.sessions["admin"]
         return world.make(self.ask) | {"admin.id": admin.user, "admin_project.id": admin.project}
 
     def begin(self) -> Mapping[str, str]:
         self.restore()
-        self.log_in("admin", self.password, "admin")
-        for user, (_, project) in world.USERS.items():
-            self.log_in(user, world.PASSWORD, project)
+        # A token that a sequence has revoked is valid again.
+        for user in {"admin", *world.USERS} - self.sessions.keys():
+            self.log_in(user)
 
         # `default` is also a word.
         return {name: value for name, value in self.given.items() if name != "default.id"}
@@ -122,7 +126,7 @@ class Cloud(Side):
         if response.status < 300:
             self.settle(call)
         if response.status >= 400:
-            return Answer(str(response.status))
+            return Answer(str(response.status), {facts.ERROR: facts.error_text(response.body)})
 
         results = facts.results(response.body) if call.result else {}
         if call.result and "X-Subject-Token" in response.headers:
@@ -172,16 +176,26 @@ class Stock(Cloud):
 
     def restore(self) -> None:
         self.zed.restore()
+        self.revoked_at = 0.0
+        self.forget_leaver()
+
+    def forget_leaver(self) -> None:
+        """It is the only caller whose rights change."""
+        if "leaver" in self.sessions:
+            self.zed.forget_token(self.sessions["leaver"].token)
 
     def prepare(self, call: Call) -> None:
         if call.operation.startswith("identity POST /auth/tokens"):
             # Keystone's revocations count in whole seconds, and so would hit a later token, too.
             time.sleep(max(0, int(self.revoked_at) + 1.05 - time.time()))
+        if "/os-simple-tenant-usage" in call.operation:
+            # Nova leaves out the servers that were launched in this second.
+            time.sleep(1)
 
     def settle(self, call: Call) -> None:
         if call.operation.startswith(("identity DELETE", "identity PATCH", "identity POST /users/")):
             self.revoked_at = time.time()
-            self.zed.forget_tokens()
+            self.forget_leaver()
 
 
 class Loligo(Cloud):
@@ -193,9 +207,19 @@ class Loligo(Cloud):
         *("creating", "deleting", "downloading", "uploading", "extending", "retyping", "reverting", "updating"),
         *("backing-up", "restoring-backup", "restoring", "importing", "saving", "unmanaging", "BUILD"),
     }
+    # The lists that can have such things, once a sequence has had one of these operations.
+    LISTS = {
+        ("compute", "servers"): "/servers|volumes_boot",
+        ("volume", "volumes"): "volume",
+        ("volume", "snapshots"): "snapshot|createImage",
+        ("volume", "backups"): "/backups",
+        ("volume", "groups"): "/groups",
+        ("volume", "group_snapshots"): "/group_snapshots",
+        ("image", "images"): "/import|upload_image|createImage|createBackup",
+    }
 
     def __init__(self, cluster: Cluster) -> None:
-        cluster.up("--osds 3 --osd-size 8G")
+        cluster.up("--osds 1 --osd-size 16G --no-steward")
         cluster.configure_cloud("[identity]\npassword_hash_rounds = 4")
         cluster.up("--cloud --empty --fake-hypervisor --fake-vcpus 1000 --fake-memory 800G")
 
@@ -207,6 +231,7 @@ class Loligo(Cloud):
         # Stock has this project for its services, and inherited roles reach it.
         self.ask("identity", "POST", "/projects", {"project": {"name": "service"}})
         self.held: set[str] = set()
+        self.lists: set[tuple[str, str]] = set()
 
         cluster.kill(*self.DAEMONS)
         for folder in self.STATE:
@@ -220,30 +245,34 @@ class Loligo(Cloud):
             shutil.copytree(self.cluster.dir / "kept" / folder, self.cluster.dir / folder)
         self.cluster.up()
         self.held = set()
+        self.lists = set()
 
     def settle(self, call: Call) -> None:
         service, method = call.operation.split()[:2]
         if method == "GET" or service not in ("volume", "compute", "image"):
             return
 
-        wait_for(f"the end of {call.operation}", lambda: self.busy(service == "compute"), [])
-        self.held = {volume["id"] for volume in self.volumes() if volume["status"] in ("attaching", "detaching")}
+        if method == "DELETE" and "/os-interface/" in call.operation:
+            ask = functools.partial(self.request, self.sessions["admin"], service, "GET", call.arguments["path"])
+            wait_for("the host to give up the port", lambda: ask().status, 404)
 
-    def volumes(self) -> list[dict[str, Any]]:
-        return self.ask("volume", "GET", "/volumes/detail?all_tenants=1")["volumes"]
+        self.lists |= {path for path, cause in self.LISTS.items() if re.search(cause, call.operation)}
+        wait_for(f"the end of {call.operation}", lambda: self.busy(service == "compute"), [])
 
     def busy(self, is_of_compute: bool) -> list[str]:
-        volumes = self.volumes()
-        things = volumes + self.ask("compute", "GET", "/servers/detail?all_tenants=1")["servers"]
-        for kind in "snapshots", "backups", "groups", "group_snapshots":
-            things += self.ask("volume", "GET", f"/{kind}/detail?all_tenants=1")[kind]
-
-        # An image is `uploading` until somebody imports it.
-        images = self.ask("image", "GET", "/images?visibility=all&limit=1000")["images"]
-        things += [image for image in images if image["status"] != "uploading"]
+        things = []
+        for service, kind in self.lists:
+            path = "/images?visibility=all&limit=1000" if service == "image" else f"/{kind}/detail?all_tenants=1"
+            # An image is `uploading` until somebody imports it.
+            things += [
+                thing for thing in self.ask(service, "GET", path)[kind] if (kind, thing["status"]) != ("images", "uploading")
+            ]
 
         busy = [thing for thing in things if thing["status"] in self.PASSING or thing.get("OS-EXT-STS:task_state")]
+        held = [thing for thing in things if thing["status"] in ("attaching", "detaching")]
         if is_of_compute:
             # A client that has begun to attach a volume by itself must also go on by itself.
-            busy += [v for v in volumes if v["status"] in ("attaching", "detaching") and v["id"] not in self.held]
+            busy += [volume for volume in held if volume["id"] not in self.held]
+        if not busy:
+            self.held = {volume["id"] for volume in held}
         return [f"{thing['name']} is {thing.get('OS-EXT-STS:task_state') or thing['status']}" for thing in busy]

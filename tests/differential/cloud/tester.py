@@ -2,23 +2,24 @@
 
 import functools
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from differential.cloud.decks import OPERATIONS, THEMES
+from differential.cloud.decks import OPERATIONS, theme_of
 from differential.cloud.draw import Draw, simpler
 from differential.cloud.sides import PREFIXES, ROOT, Cloud, Loligo
+from differential.cloud.verdicts import ORACLE, CloudCampaign
 from differential.engine import known, recorded
 from differential.engine.calls import REFERENCE, Answer, Call, Names, Transcript
 from differential.engine.campaign import Campaign, Finding
-from differential.engine.judge import judge
+from differential.engine.judge import Difference
+from differential.engine.known import Known
 from differential.engine.recorded import Recording
 from differential.engine.sides import play, play_call
 
 KNOWN = known.load(Path(__file__).with_name("known.toml"))
 RECORDED = Path(__file__).with_name("recorded.jsonl")
-ORACLE = "zed"
 
 # Routes that only loligo has, that answer 501 there, or that Zed lacks.
 NOT_SHARED = re.compile(
@@ -33,15 +34,13 @@ NOT_SHARED = re.compile(
 NOT_DRAWN = re.compile(
     # Each side has one host, which must stay.
     r"compute DELETE /v2.1/os-services/.*|compute .*/migrations/\{migration_id\}.*"
-    # Stock has no agents, and no host that binds a port.
-    r"|network GET /v2.0/(agents/.*|ports/.*/bindings/.*)"
-    # A draw can neither sign, nor take a URL apart.
-    r"|identity POST /v3/(ec2|s3)tokens|compute GET /v2.1/os-console-auth-tokens/.*"
+    # Stock has no agents.
+    r"|network GET /v2.0/agents/.*"
 )
 
 
 def campaign(ours: Loligo, stock: Cloud | None = None) -> Campaign:
-    return Campaign(ours, KNOWN, {ORACLE: stock} if stock else {}, simpler=simpler)
+    return CloudCampaign(ours, KNOWN, {ORACLE: stock} if stock else {}, simpler=simpler)
 
 
 def draw(stock: Cloud, seed: int) -> Recording:
@@ -60,7 +59,7 @@ def draw(stock: Cloud, seed: int) -> Recording:
         return replace(answer, results=dict.fromkeys(made, ""))
 
     Draw(seed, send).run()
-    return Recording(f"seed {seed} ({THEMES[seed % len(THEMES)].name})", calls, {ORACLE: transcript})
+    return Recording(f"seed {seed} ({theme_of(seed).name})", calls, {ORACLE: transcript})
 
 
 def cached(folder: Path, stock: Cloud, seed: int) -> Recording:
@@ -72,25 +71,40 @@ def cached(folder: Path, stock: Cloud, seed: int) -> Recording:
     return recorded.load(file)[0]
 
 
-def needed(calls: Sequence[Call]) -> list[Call]:
-    """The last call, and the earlier ones that make or change what it uses, directly or not."""
-    kept = [calls[-1]]
-    for call in reversed(calls[:-1]):
-        uses = [scope for later in kept for scope in later.uses]
+def needed(calls: Sequence[Call], places: Collection[int]) -> list[Call]:
+    """The calls at these places, and the earlier ones that make or change what they use, directly or not."""
+    kept: list[Call] = []
+    for place in range(max(places), -1, -1):
+        call = calls[place]
+        uses = tuple(scope for later in kept for scope in later.uses)
         named = {name for later in kept for name in REFERENCE.findall(str(later.arguments))}
-        if any(change.startswith(scope) for change in call.changes for scope in uses) or f"{call.result}.id" in named:
+        if place in places or any(change.startswith(uses) for change in call.changes) or f"{call.result}.id" in named:
             kept.insert(0, call)
     return kept
+
+
+def cut(run: Campaign, findings: Sequence[Finding]) -> Recording:
+    """A part of one sequence that shows all these findings. Unlike shrinking, it asks stock only once."""
+    whole = findings[0].recording
+    places = {finding.difference.index for finding in findings}
+    part = run.record(whole.title, needed(whole.calls, places))
+
+    def kinds(differences: Iterable[Difference]) -> set[tuple[str, Known | None]]:
+        return {(difference.signature, known.explain(KNOWN, difference)) for difference in differences}
+
+    shown = kinds(run.verdict(part, play(run.ours, part.calls)).differences)
+    if shown >= kinds(finding.difference for finding in findings):
+        return part
+
+    end = max(places) + 1
+    return Recording(whole.title, whole.calls[:end], {ORACLE: whole.oracles[ORACLE][:end]})
 
 
 def shrink(run: Campaign, findings: Sequence[Finding]) -> Recording:
     """Each try of the engine plays a whole sequence at stock, so it starts with a good guess."""
     first = min(findings, key=lambda finding: finding.difference.index)
-    guess = run.record(first.recording.title, needed(first.recording.calls[: first.difference.index + 1]))
-    for difference in judge(guess.calls, play(run.ours, guess.calls), guess.oracles).differences:
-        if difference.signature == first.difference.signature:
-            return run.shrink([Finding(guess, difference)])
-    return run.shrink(findings)
+    guess = cut(run, [first])
+    return run.shrink([Finding(guess, replace(first.difference, index=len(guess.calls) - 1))])
 
 
 def shared_routes(ours: Loligo) -> set[str]:

@@ -23,7 +23,6 @@ THINGS = [
     ("domain", "default", "admin", True),
     ("image", "base", "admin", True),
 ]
-DEFAULT_GROUPS = {"security_group_a", "security_group_b"}
 # Fixed things of these kinds may be in the path of a change, such as the project of a quota.
 MAY_BE_NAMED = {"project", "user", "role", "domain"}
 # Further names that the decks may use.

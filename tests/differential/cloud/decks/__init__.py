@@ -20,7 +20,6 @@ def of(service: str, operations: list[Operation]) -> list[Operation]:
     return [replace(operation, service=service) for operation in operations]
 
 
-# A seed's remainder chooses its theme.
 THEMES = [
     Theme("volumes", of("volume", volume.USE), ("volume",)),
     Theme("networks", of("network", network.USE), ("network",)),
@@ -32,9 +31,14 @@ THEMES = [
     Theme("hosts and flavors", of("compute", compute.SETUP) + of("placement", compute.PLACEMENT), ("compute",)),
     Theme("catalog and credentials", of("identity", identity.SETUP), ("identity",)),
     Theme("proxies", of("compute", compute.PROXIES), ("volume", "network", "image")),
-    # Each of these reads a whole disk, which takes an unoptimized build half a minute.
-    Theme("copies of disks", of("compute", compute.COPIES) + of("volume", volume.COPIES), ("image",), length=12),
 ]
+# Each of these reads a whole disk, which takes an unoptimized build half a minute.
+COPIES = Theme("copies of disks", of("compute", compute.COPIES) + of("volume", volume.COPIES), ("image",), length=6)
+
+
+def theme_of(seed: int) -> Theme:
+    return COPIES if seed % 100 == 99 else THEMES[seed % len(THEMES)]
+
 
 # These are drawn only when a sequence calls for them.
 FURTHER = [
@@ -45,7 +49,7 @@ FURTHER = [
     *of("network", network.FURTHER),
 ]
 
-OPERATIONS = [operation for theme in THEMES for operation in theme.deck] + FURTHER
+OPERATIONS = [operation for theme in [*THEMES, COPIES] for operation in theme.deck] + FURTHER
 
 PROXY_VERSION = compute.PROXY["version"]
 

@@ -91,7 +91,16 @@ USE = [
     action(SERVER, "os-getConsoleOutput", {"length": Maybe(5)}, weight=0.4),
     *(action(SERVER, name, weight=0.2) for name in ("shelveOffload", "restore", "trigger_crash_dump")),
     action(SERVER, "forceDelete", label="delete_server", weight=0.2),
-    Op(f"POST {SERVER}/remote-consoles", {"remote_console": {"protocol": "vnc", "type": "novnc"}}, weight=0.5),
+    action(SERVER, "changePassword", {"adminPass": "another"}, weight=0.2),
+    action(SERVER, "evacuate", {}, by="admin", weight=0.2),
+    Op(
+        f"POST {SERVER}/remote-consoles",
+        {"remote_console": One({"protocol": "vnc", "type": "novnc"}, {"protocol": "serial", "type": "serial"})},
+        makes="console",
+        then="console_token",
+        weight=0.5,
+    ),
+    Op("GET /os-console-auth-tokens/{console}", label="console_token", by="admin", weight=0.2),
     Op(
         f"POST {ATTACHED}",
         {"volumeAttachment": {"volumeId": "{volume}", "delete_on_termination": Maybe(True), "tag": Maybe("{tag}")}},

@@ -1,5 +1,8 @@
 """Keystone. No call changes the world's users and projects, or gives anybody the role `admin`."""
 
+from base64 import urlsafe_b64encode
+
+from differential.cloud.facts import SIGNED
 from differential.cloud.templates import BOOL, NAMED, RENAMED, TEXT, Maybe, Mix, Often, One, reads, resource
 from differential.cloud.templates import Operation as Op
 from differential.cloud.world import PASSWORD
@@ -142,6 +145,16 @@ TRUST = {
     "roles": [{"id": "{role}"}],
     "remaining_uses": Maybe(1),
 }
+SIGNED_REQUESTS = {
+    "/s3tokens": {"token": urlsafe_b64encode(SIGNED).decode(), "signature": "{ec2_key.s3_signature}"},
+    "/ec2tokens": {
+        "verb": "GET",
+        "host": "example.org",
+        "path": "/",
+        "params": {"SignatureMethod": "HmacSHA256", "SignatureVersion": "2"},
+        "signature": "{ec2_key.ec2_signature}",
+    },
+}
 LIMIT = {"service_id": "{service}", "resource_name": "{key}", "description": Maybe(TEXT)}
 
 SETUP = [
@@ -223,7 +236,16 @@ SETUP = [
         update="PATCH",
     ),
     *resource(
-        "/users/{me}/credentials/OS-EC2", "ec2_key", "", {"tenant_id": One("{mine}", "{mine}", "{mine}", "{theirs}")}, None
+        "/users/{me}/credentials/OS-EC2",
+        "ec2_key",
+        "",
+        {"tenant_id": One("{mine}", "{mine}", "{mine}", "{theirs}")},
+        None,
+        then="check_signature check_signature",
+    ),
+    *(
+        Op(f"POST {path}", {"credentials": {"access": "{ec2_key}", **signed}}, label="check_signature", weight=0.5, **ADMIN)
+        for path, signed in SIGNED_REQUESTS.items()
     ),
     Op(
         "POST /registered_limits",

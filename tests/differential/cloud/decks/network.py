@@ -407,8 +407,13 @@ SETUP = [
 
 FURTHER = [
     Op(
-        "GET /ports of_server", query={"device_id": "{server}"}, makes="port", label="server_port", then="update_port delete_port"
+        "GET /ports of_server",
+        query={"device_id": "{server}"},
+        makes="port",
+        label="server_port",
+        then="update_port delete_port binding",
     ),
+    Op("GET /ports/{port}/bindings/{host}", by="admin", label="binding"),
     *(Op(f"GET /{kind}s", label=f"state_{kind}") for kind in ("network", "subnet", "router", "floatingip", "trunk")),
     Op("GET /ports", label="state_network"),
     Op("GET /security-groups", query={"project_id": "{first}"}, label="state_security_group"),

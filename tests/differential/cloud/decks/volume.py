@@ -92,6 +92,13 @@ USE = [
     action(VOLUME, "os-show_image_metadata", {}, weight=0.3),
     action(VOLUME, "os-reimage", {"image_id": "{image}"}, then="show_volume"),
     action(VOLUME, "os-reserve", {}, at_once="after_reserve"),
+    action(
+        VOLUME,
+        "os-attach",
+        {"host_name": "elsewhere", "mountpoint": "/dev/vdb"},
+        weight=0.3,
+        then="os-detach os-begin_detaching backup",
+    ),
     action(VOLUME, "os-unreserve", {}, weight=0.2),
     action(VOLUME, "os-begin_detaching", {}, weight=0.2, then="os-roll_detaching os-detach"),
     action(VOLUME, "os-roll_detaching", {}, weight=0.2),
@@ -142,7 +149,7 @@ USE = [
     ),
     Op(
         "POST /backups of_snapshot",
-        {"backup": {"name": "{name}", "snapshot_id": "{snapshot}", "volume_id": "{volume}"}},
+        {"backup": {"name": "{name}", "snapshot_id": "{snapshot}", "volume_id": "{volume}", "incremental": Maybe(True)}},
         makes="backup",
         label="backup_of_snapshot",
         then="delete_snapshot increment restore_backup",
@@ -351,8 +358,6 @@ SETUP = [
 
 ALL = {"all_tenants": 1}
 FURTHER = [
-    # Only after a reservation, as clients do it. Cinder would attach a volume in any status.
-    action(VOLUME, "os-attach", {"host_name": "elsewhere", "mountpoint": "/dev/vdb"}, then="os-detach os-begin_detaching backup"),
     Op(
         "PUT /os-quota-sets/{theirs}",
         {"quota_set": {One("volumes", "gigabytes", "snapshots", "per_volume_gigabytes"): One(0, 1)}},

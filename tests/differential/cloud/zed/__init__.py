@@ -5,12 +5,14 @@ APIs, policies, schedulers, managers and databases are stock's, with their defau
 """
 
 import contextlib
+import hashlib
 import json
 import os
 import signal
 import socket
 import subprocess
 import sys
+import urllib.request
 from pathlib import Path
 
 from differential.cloud.zed import settings
@@ -72,13 +74,14 @@ class Zed:
                 if checksum != kept[table]:
                     sql.execute(f"DELETE FROM {table}")
                     sql.execute(f"INSERT INTO {table} SELECT * FROM kept_{table}")
-        self.forget_tokens()
+        urllib.request.urlopen(f"{url('keystone')}/forget", b"").close()
 
     @contextlib.contextmanager
     def _database(self):
-        import pymysql
+        import MySQLdb
 
-        with pymysql.connect(unix_socket=str(self.dir / "mariadb.sock"), user="root", autocommit=True) as connection:
+        connection = MySQLdb.connect(unix_socket=str(self.dir / "mariadb.sock"), user="root", autocommit=True)
+        with contextlib.closing(connection):
             yield connection.cursor()
 
     @staticmethod
@@ -88,11 +91,11 @@ class Zed:
         sql.execute(f"CHECKSUM TABLE {', '.join(tables)}")
         return {table: checksum for table, (_, checksum) in zip(tables, sql.fetchall(), strict=True)}
 
-    def forget_tokens(self) -> None:
-        """The services would believe a token for five minutes after Keystone has ceased to."""
+    def forget_token(self, token: str) -> None:
+        """The services would believe a token for an hour after Keystone has ceased to."""
         with socket.create_connection(("127.0.0.1", PORTS["memcached"])) as memcached:
-            memcached.sendall(b"flush_all\r\n")
-            assert memcached.recv(16) == b"OK\r\n"
+            memcached.sendall(f"delete tokens/{hashlib.sha256(token.encode()).hexdigest()}\r\n".encode())
+            assert memcached.recv(16) in (b"DELETED\r\n", b"NOT_FOUND\r\n")
 
     def _once(self, step: str, work) -> None:
         done = self.dir / f"{step}.done"
@@ -127,6 +130,7 @@ class Zed:
 
         address = [f"--socket={self.dir}/mariadb.sock", "--bind-address=127.0.0.1", f"--port={PORTS['mariadb']}"]
         cheap = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=0", "--innodb-file-per-table=0", "--debug-no-sync"]
+        cheap += ["--table-definition-cache=2000", "--optimizer-search-depth=1"]
         self._start("mariadb", "mariadbd", *common, *address, *cheap, "--character-set-server=utf8mb3")
 
     def _manage(self, program: str, *words: object) -> None:
@@ -146,6 +150,10 @@ class Zed:
 
         self._manage("glance-manage", "db_sync")
         self._manage("cinder-manage", "db", "sync")
+        with self._database() as sql:
+            # In whole seconds, chance would decide which of two is the newer one.
+            sql.execute("ALTER TABLE cinder.backups MODIFY created_at DATETIME(6), MODIFY data_timestamp DATETIME(6)")
+            sql.execute("ALTER TABLE cinder.snapshots MODIFY created_at DATETIME(6)")
         self._manage("placement-manage", "db", "sync")
         self._manage("neutron-db-manage", "--subproject", "neutron", "upgrade", "heads")
 

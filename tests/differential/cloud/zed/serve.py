@@ -12,15 +12,28 @@ from types import SimpleNamespace  # noqa: E402
 import eventlet.wsgi  # noqa: E402
 from oslo_config.cfg import CONF  # noqa: E402
 
-from differential.cloud.zed import bus  # noqa: E402
+from differential.cloud.zed import bus, shortcuts  # noqa: E402
 from differential.cloud.zed.settings import HOST, PORTS  # noqa: E402
 from harness.wait import wait_until  # noqa: E402
 
 
 def keystone(conf: str):
+    from dogpile.cache.backends.memory import MemoryBackend
     from keystone.server.flask import core
 
-    return core.initialize_application("public", config_files=[conf])
+    # All regions share this, so that one request can empty them after the database was restored.
+    cache: dict = {}
+    MemoryBackend.__init__ = lambda self, _: setattr(self, "_cache", cache)
+    application = core.initialize_application("public", config_files=[conf])
+
+    def answer(environment, start_response):
+        if environment["PATH_INFO"] != "/forget":
+            return application(environment, start_response)
+        cache.clear()
+        start_response("204 No Content", [])
+        return []
+
+    return answer
 
 
 def placement(conf: str):
@@ -113,6 +126,7 @@ def main() -> None:
     service = sys.argv.pop(1)
     folder = sys.argv.pop(1)
     bus.install()
+    shortcuts.install()
     logging.basicConfig(level=logging.WARNING)
 
     # Most objects of a start stay for good, and looking for garbage among them would take a fifth of the time.

@@ -26,7 +26,7 @@ def url(service: str) -> str:
 
 
 def database(name: str) -> str:
-    return f"mysql+pymysql://root@127.0.0.1:{PORTS['mariadb']}/{name}?charset=utf8"
+    return f"mysql+mysqldb://root@127.0.0.1:{PORTS['mariadb']}/{name}?charset=utf8"
 
 
 LOGIN = {
@@ -56,7 +56,7 @@ def particular(folder: Path) -> dict[str, dict[str, dict]]:
     drivers = "differential.cloud.zed.drivers"
     return {
         "keystone": {
-            "cache": {"enabled": True, "backend": "dogpile.cache.memcached", "memcache_servers": MEMCACHED},
+            "cache": {"enabled": True, "backend": "dogpile.cache.memory_pickle"},
             "token": {"expiration": 36000},
             "identity": {"password_hash_rounds": 4},
             "fernet_tokens": {"key_repository": folder / "token-keys"},

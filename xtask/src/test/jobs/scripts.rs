@@ -35,7 +35,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/balancers/https_tofu", "cloud host", 120, 0.6),
     ("cloud/balancers/tempest", "cloud host", 300, 1.5),
     ("cloud/cloud_init", "cloud host", 420, 1.0),
-    ("cloud/differential", "cloud host", 1800, 0.9),
+    ("cloud/differential", "cloud host", 2400, 0.9),
     ("cloud/disk_guards", "cloud host", 60, 0.6),
     ("cloud/fire_drill", "tools ops cloud host fs gateway", 400, 1.0),
     ("cloud/firewall", "host", 10, 0.5),

@@ -2,7 +2,7 @@
 
 import io
 
-from nova import objects
+from nova import exception, objects
 from nova.compute import power_state, task_states
 from nova.image import glance
 from nova.virt import fake
@@ -35,6 +35,9 @@ class Guests(fake.FakeDriver):
     def attach_volume(self, context, connection_info, instance, *_, **__):
         instance.device_metadata = objects.InstanceDeviceMetadata(devices=[])
         instance.save()
+
+    def set_admin_password(self, *_):
+        raise exception.QemuGuestAgentNotEnabled()
 
     def default_root_device_name(self, *_):
         return "/dev/vda"
