@@ -64,8 +64,8 @@ def test_all_tools_work_when_admin_has_a_second_factor(site):
     assert json.loads(loligo("schedule list --json --dir", site.dir))["schedules"] == {}
 
     admin.openrc = openrc
-    assert admin.openstack("user list -f value -c Name").split() == ["admin"]
+    assert sorted(admin.openstack("user list -f value -c Name").split()) == ["admin", "loligo-steward"]
 
     config = openstack.config.OpenStackConfig(config_files=[f"{site.dir}/clouds.yaml"], load_envvars=False)
     by_yaml = openstack.connection.Connection(config=config.get_one("loligo"))
-    assert [user.name for user in by_yaml.identity.users()] == ["admin"]
+    assert sorted(user.name for user in by_yaml.identity.users()) == ["admin", "loligo-steward"]

@@ -26,11 +26,11 @@ pub struct BootstrapOptions {
     pub region: String,
 }
 
-fn id(random: &[u8; 32], what: &str) -> String {
+pub(crate) fn id(random: &[u8; 32], what: &str) -> String {
     HEXLOWER.encode(&mac(random, &[what.as_bytes()])[..16])
 }
 
-fn project(id: String, name: &str, domain: Option<&str>, description: &str) -> Project {
+pub(crate) fn project(id: String, name: &str, domain: Option<&str>, description: &str) -> Project {
     Project {
         id,
         name: name.to_owned(),

@@ -2,6 +2,7 @@
 //!
 //! Ring 2. Its records, tokens and callers are in [`cloud_state::identity`].
 //! - `routes`: paths with their rules. `policy`: the rules. `bootstrap`: the records of a new cloud.
+//! - `administrators`: the cloud always keeps one.
 //! - `login`, `tokens`: from a password to a token. `passwords` checks and sets them.
 //! - `factors`, `enroll`: TOTP. `openid`: single sign-on. `federated_users`: whom that logs in.
 //! - `leavers`: the end of such a user's access.
@@ -11,6 +12,7 @@
 //! - `trusts`: roles that users lend. `user_credentials`, `ec2`: their secrets. `limits`: unified limits.
 //! - `ec2_tokens`: logins by a signature. `own_tokens`: the cloud's logins at stock services.
 
+pub mod administrators;
 mod bootstrap;
 mod catalog;
 mod credentials;

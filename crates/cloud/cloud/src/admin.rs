@@ -5,7 +5,7 @@ use crate::invitations::Invitation;
 use crate::peers::Peers;
 use crate::requests::Requests;
 use crate::shell::Shell;
-use crate::{backends, backup, bootstrap, directory, secret, shared_address};
+use crate::{admin_reset, backends, backup, bootstrap, directory, secret, shared_address};
 use anyhow::{Context, anyhow, ensure};
 use cloud_core::compute::HostSettings;
 use cloud_core::members::{Command, Member};
@@ -74,6 +74,8 @@ pub enum Operation {
     },
     /// Gives what that still waits for, if anything.
     SecretProgress,
+    /// Gives the administrator a new password, in the folder's `openrc`. Gives the names of that login.
+    ResetAdmin,
 }
 
 /// The members, as one of them sees them.
@@ -225,6 +227,9 @@ impl Admin {
             Operation::RemoveBackend(name) => self.command(Command::Storage(Change::Remove(name))).await,
             Operation::CheckStorage => Ok(json!(backends::check(&self.shell.ceph()).await)),
             Operation::Directory(operation) => Ok(json!(self.shell.directories.operate(operation).await?)),
+            Operation::ResetAdmin => {
+                Ok(json!(admin_reset::in_member(&self.dir, self.listen, &self.shell).await?))
+            }
             Operation::Backup => self.backup().await,
             Operation::ReplaceSecret { ends_sessions } => {
                 self.command(Command::ReplaceSecret { ends_sessions }).await

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_core::compute::TlsSettings;
 use cloud_core::identity::BootstrapOptions;
 use cloud_core::identity::Provider;
+use cloud_core::identity::administrators::AdminLogin;
 use cloud_core::members::Secrets;
 use cloud_core::storage::Owner;
 use cloud_core::{Cloud, HostFailure, Options};
@@ -144,46 +145,77 @@ pub fn url(at: SocketAddr) -> String {
     format!("http://{}/identity/v3", SocketAddr::new(ip, at.port()))
 }
 
-fn openrc(url: &str, password: &str) -> String {
+/// A name as one word of a shell.
+fn shell_word(name: &str) -> String {
+    if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
+        return name.to_owned();
+    }
+    format!("'{}'", name.replace('\'', r"'\''"))
+}
+
+/// The same for YAML, which takes some bare words for numbers or booleans.
+fn yaml_word(name: &str) -> String {
+    if ["admin", "Default"].contains(&name) { name.to_owned() } else { serde_json::json!(name).to_string() }
+}
+
+fn names(login: &AdminLogin, quote: fn(&str) -> String) -> [String; 4] {
+    [&login.user, &login.user_domain, &login.project, &login.project_domain].map(|name| quote(name))
+}
+
+fn openrc(url: &str, login: &AdminLogin, password: &str) -> String {
+    let [user, user_domain, project, project_domain] = names(login, shell_word);
     format!(
         "# Log in as the cloud's administrator:  . openrc; openstack token issue
 export OS_AUTH_URL={url}
 export OS_IDENTITY_API_VERSION=3
-export OS_USERNAME=admin
+export OS_USERNAME={user}
 export OS_PASSWORD={password}
-export OS_PROJECT_NAME=admin
-export OS_USER_DOMAIN_NAME=Default
-export OS_PROJECT_DOMAIN_NAME=Default
+export OS_PROJECT_NAME={project}
+export OS_USER_DOMAIN_NAME={user_domain}
+export OS_PROJECT_DOMAIN_NAME={project_domain}
 export OS_REGION_NAME={REGION}
 "
     )
 }
 
-fn clouds_yaml(url: &str, password: &str) -> String {
+fn clouds_yaml(url: &str, login: &AdminLogin, password: &str) -> String {
+    let [user, user_domain, project, project_domain] = names(login, yaml_word);
     format!(
         "# For openstack --os-cloud loligo, terraform, and everything on openstacksdk.
 clouds:
   loligo:
     auth:
       auth_url: {url}
-      username: admin
+      username: {user}
       password: \"{password}\"
-      project_name: admin
-      user_domain_name: Default
-      project_domain_name: Default
+      project_name: {project}
+      user_domain_name: {user_domain}
+      project_domain_name: {project_domain}
     region_name: {REGION}
     identity_api_version: 3
 "
     )
 }
 
-/// Writes the clients' files with a new password, and gives its hash.
-pub fn new_login(dir: &Path, url: &str, rounds: u32) -> anyhow::Result<String> {
-    let password = URL_SAFE_NO_PAD.encode(&random()[..18]);
-    write_secret(&dir.join("openrc"), &openrc(url, &password))?;
-    write_secret(&dir.join("clouds.yaml"), &clouds_yaml(url, &password))?;
-    let salt = random()[..16].try_into().unwrap_or_default();
-    passwords::hash(password.as_bytes(), rounds, salt)
+/// A random password for the administrator.
+pub struct NewPassword {
+    text: String,
+    pub hash: String,
+}
+
+impl NewPassword {
+    pub fn draw(rounds: u32) -> anyhow::Result<NewPassword> {
+        let text = URL_SAFE_NO_PAD.encode(&random()[..18]);
+        let salt = random()[..16].try_into().unwrap_or_default();
+        let hash = passwords::hash(text.as_bytes(), rounds, salt)?;
+        Ok(NewPassword { text, hash })
+    }
+}
+
+/// Writes the clients' files.
+pub fn write_login(dir: &Path, url: &str, login: &AdminLogin, password: &NewPassword) -> anyhow::Result<()> {
+    write_secret(&dir.join("openrc"), &openrc(url, login, &password.text))?;
+    write_secret(&dir.join("clouds.yaml"), &clouds_yaml(url, login, &password.text))
 }
 
 /// Makes a new cloud in the folder, if there is none.
@@ -192,7 +224,10 @@ pub fn begin(dir: &Path, secret: &Secrets, options: &Options, url: &str, tls: bo
         return Ok(());
     }
 
-    let password = new_login(dir, url, options.password_hash_rounds)?;
+    let password = NewPassword::draw(options.password_hash_rounds)?;
+    write_login(dir, url, &AdminLogin::default(), &password)?;
+
+    let password = password.hash;
     let first = BootstrapOptions { now: System::now(), random: random(), password, region: REGION.into() };
     let cas = tls.then(|| tls::authority::create(tls::now())).transpose()?;
     let tls = cas.map(|cas| TlsSettings::new(tls_core::Mode::Required, cas));

@@ -3,20 +3,19 @@
 
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
-use crate::bootstrap;
 use crate::directory::cli::DirectoryCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Reserve};
 use crate::join_file::{Access, JoinFile};
 use crate::random::random;
-use crate::{admin_credential, backup, hosts};
+use crate::{admin_credential, admin_reset, backup, hosts};
 use anyhow::{Context, bail, ensure};
 use clap::Subcommand;
+use cloud_core::Cloud;
 use cloud_core::members::{self, Member};
-use cloud_core::{Cloud, Options};
 use cmdline::{ClusterDir, Output};
 use raft_group::store::{self, Held};
-use replica::{Batch, Machine, Stored};
+use replica::{Machine, Stored};
 use runtime::output::OutputFile;
 use runtime::{System, say, write_secret};
 use serde::Serialize;
@@ -97,7 +96,7 @@ enum Command {
     Restore {
         /// The file that `cloud backup` has written
         file: PathBuf,
-        /// Give the user admin a new password, and write it into DIR/openrc
+        /// Do what `reset-password` does, too
         #[arg(long)]
         new_password: bool,
         #[command(flatten)]
@@ -105,7 +104,7 @@ enum Command {
         #[command(flatten)]
         folder: NewFolder,
     },
-    /// Give the user admin a new password, and write it into DIR/openrc; the only member must be stopped
+    /// Make the user admin an administrator with a new password, and write that into DIR/openrc
     ResetPassword,
     /// Let openrc and clouds.yaml log in by an application credential, so that admin can have a second factor
     IssueCredential {
@@ -215,7 +214,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         Command::Restore { file, new_password, output, folder } => {
             restore(&folder.dir, &file, new_password, output)
         }
-        Command::ResetPassword => reset_password(&member()?),
+        Command::ResetPassword => admin_reset::run(&member()?),
         Command::IssueCredential { openrc, passcode } => {
             runtime::block_on(admin_credential::issue(&dir.openrc(openrc.as_deref()), passcode))
         }
@@ -355,15 +354,6 @@ fn print_fencing(is_fencing: bool) -> std::io::Result<()> {
     })
 }
 
-/// The first start puts the cloud's address into the clients' files.
-fn reset_admin(dir: &Path, secret: &members::Secrets, keys: &mut Stored) -> anyhow::Result<()> {
-    let url = bootstrap::url(([127, 0, 0, 1], 5000).into());
-    let rounds = Options::default().password_hash_rounds;
-    let state = members::reset_admin(secret, keys, bootstrap::new_login(dir, &url, rounds)?);
-    let state = state.context("the cloud has no user admin in the domain Default")?;
-    state.tls_roots().map_or(Ok(()), |roots| tls::client_files::secure(&dir.join("openrc"), &roots))
-}
-
 fn restore(dir: &Path, file: &Path, new_password: bool, output: Output) -> anyhow::Result<()> {
     let read = backup::load(file);
     let (files, mut keys) = read.with_context(|| format!("cannot restore {}", file.display()))?;
@@ -376,7 +366,7 @@ fn restore(dir: &Path, file: &Path, new_password: bool, output: Output) -> anyho
     if new_password {
         ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        reset_admin(dir, &files.secret()?, &mut keys)?;
+        admin_reset::in_keys(dir, &files, &mut keys)?;
     }
 
     files.make_folder(dir, None, &keys)?;
@@ -411,28 +401,6 @@ fn check_stopped(dir: &Path) -> anyhow::Result<()> {
         Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
         Held::State => Ok(()),
     }
-}
-
-/// The change goes past the log, so other members would never learn of it.
-fn reset_password(dir: &Path) -> anyhow::Result<()> {
-    let file = MemberFile::load(dir)?;
-    ensure!(
-        file.members.len() <= 1,
-        "the cloud has several members: back its records up, and restore them with --new-password"
-    );
-    check_stopped(dir)?;
-
-    let db = store::open(dir, &file.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
-    let before = store::read_all(&db)?.keys;
-    let mut after = before.clone();
-    reset_admin(dir, &CommonFiles::read(dir)?.secret()?, &mut after)?;
-
-    let mut batch = Batch::default();
-    for (key, value) in after.into_iter().filter(|(key, value)| before.get(key) != Some(value)) {
-        batch.put(key, value);
-    }
-    store::amend(&db, &batch, None)?;
-    Ok(say::line(&format!("the new password of admin is in {}", dir.join("openrc").display()))?)
 }
 
 fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {

@@ -143,6 +143,11 @@ impl CommonFiles {
         Ok(CommonFiles { secret, options: read_optional(&dir.join(OPTIONS))? })
     }
 
+    /// The text of `cloud.conf`.
+    pub fn options(&self) -> &str {
+        self.options.as_deref().unwrap_or_default()
+    }
+
     pub fn secret(&self) -> anyhow::Result<Secrets> {
         Secrets::parse(&self.secret).context("the cloud's secret is damaged")
     }

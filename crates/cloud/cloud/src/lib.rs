@@ -13,6 +13,7 @@
 
 mod admin;
 mod admin_credential;
+mod admin_reset;
 mod audit;
 mod backend_cli;
 mod backends;

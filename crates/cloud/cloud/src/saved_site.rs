@@ -1,7 +1,7 @@
 //! [`SavedSite`]: what the records in a backup expect of the machines that are to run them.
 
 use crate::backup;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use cloud_core::{Cloud, State, members};
 use replica::Machine;
 use std::collections::BTreeMap;
@@ -13,6 +13,8 @@ pub struct SavedSite {
     pub hosts: Vec<(String, usize)>,
     /// For each physical network with an external network on it: the gateway, and the length of its prefix.
     pub gateways: BTreeMap<String, (Ipv4Addr, u8)>,
+    /// The FSIDs of the Ceph clusters that it uses beside its own.
+    pub other_clusters: Vec<String>,
 }
 
 fn hosts(state: &State) -> Vec<(String, usize)> {
@@ -44,7 +46,7 @@ fn gateways(state: &State) -> BTreeMap<String, (Ipv4Addr, u8)> {
 impl SavedSite {
     /// Of the bytes that `loligo cloud backup` writes.
     pub fn read(bytes: &[u8]) -> anyhow::Result<SavedSite> {
-        let (files, mut keys) = backup::read(bytes)?;
+        let (files, keys) = backup::read(bytes)?;
         let found = replica::level::of_state(&keys);
         let newest = Cloud::NEWEST_LEVEL;
         ensure!(
@@ -52,9 +54,8 @@ impl SavedSite {
             "the backup has format level {found}, and this program reads up to {newest}"
         );
 
-        // A restore without the former `openrc` takes this step too, and its failure should show early.
-        let state = members::reset_admin(&files.secret()?, &mut keys, String::new());
-        let state = state.context("the backup has no user admin in the domain Default")?;
-        Ok(SavedSite { hosts: hosts(&state), gateways: gateways(&state) })
+        let state = members::state_of(&files.secret()?, keys);
+        let other_clusters = state.storage().clusters.keys().cloned().collect();
+        Ok(SavedSite { hosts: hosts(&state), gateways: gateways(&state), other_clusters })
     }
 }

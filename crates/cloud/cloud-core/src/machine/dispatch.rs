@@ -266,6 +266,10 @@ impl Cloud {
                     cloud_network::reserve_former_addresses(&self.next, &mut next, now.into())?;
                 }
 
+                if is_kept && service.kind == identity::SERVICE.kind {
+                    identity::administrators::check_one_remains(&ctx, &self.next.identity, &next.identity)?;
+                }
+
                 if let Err(Halt::Pending(topic)) = reply {
                     conditions::check(&ctx, service, &self.next, Answer::empty(202))?;
                     self.next = next;

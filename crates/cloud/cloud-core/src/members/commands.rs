@@ -5,6 +5,7 @@
 
 use super::{Membership, Stage, secret};
 use cloud_compute::{DrainReport, HostSettings, HostsReport};
+use cloud_identity::administrators::{self, AdminLogin, AdminReset};
 use cloud_identity::mirror::{self, DirectoryChange};
 use cloud_state::image::ImagesBy;
 use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
@@ -79,6 +80,8 @@ pub enum Command {
     },
     /// The member with this name has stored this version of the secrets.
     ConfirmSecrets(String, (usize, Stage)),
+    /// Does [`administrators::reset`], with the hash of the new password.
+    ResetAdmin(String),
 }
 
 /// The result of a [`Command`].
@@ -96,6 +99,9 @@ pub struct Response {
     /// For [`Command::Hosts`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hosts: Option<HostsReport>,
+    /// For [`Command::ResetAdmin`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<AdminLogin>,
 }
 
 impl Command {
@@ -125,6 +131,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut drain = None;
     let mut warnings = Vec::new();
     let mut hosts = None;
+    let mut login = None;
     match command {
         Command::ReportUpload(ticket) => {
             if state.image.images.by(ImagesBy::Ticket(&ticket)).next().is_none() {
@@ -137,6 +144,11 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Command::EnableHost(host) => cloud_compute::enable(ctx, state, &host)?,
         Command::Hosts(settings) => hosts = Some(settings.apply(state)?),
         Command::Directory(change) => mirror::apply(state, ctx.now, change)?,
+        Command::ResetAdmin(password_hash) => {
+            let options = &ctx.local.options.roles;
+            let reset = AdminReset { options, password_hash, now: ctx.now, random: ctx.random() };
+            login = Some(administrators::reset(state, reset));
+        }
         // Until then there is one member, and its folder names its last clients.
         Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
         _ if !has_tables => state.check_level(CloudLevel::V2, "this command")?,
@@ -153,7 +165,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     let members = Membership::of(&state.members).members;
-    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain, warnings, hosts })))
+    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain, warnings, hosts, login })))
 }
 
 /// Refuses addresses that collide, or that not all members can reach.

@@ -17,6 +17,7 @@ pub use cloud_state::secrets::{Secrets, Stage};
 pub(crate) use commands::SERVICE;
 pub use commands::{Command, Response};
 
+use cloud_identity::administrators::{self, AdminLogin, AdminReset};
 use cloud_state::State;
 use cloud_state::members::{Retired, Tables, View};
 use cloud_state::table::Row;
@@ -143,21 +144,25 @@ pub fn records_key(secret: &[u8; 32]) -> String {
     HEXLOWER.encode(&mac(secret, &[b"records"]))
 }
 
-/// Gives the user `admin` of a backup's keys a new password, by its hash. Gives the state that they have
-/// then; nothing without that user.
-pub fn reset_admin(secret: impl Into<Secrets>, keys: &mut Stored, hash: String) -> Option<State> {
-    let vault = Vault::new(secret);
-    let mut batch = Batch::default();
-    let mut state = State::take(&vault, &mut keys.clone());
-    let mut admin = state.identity.users.iter().find(|u| u.name == "admin" && u.domain == "default")?.clone();
-    (admin.password, admin.password_state, admin.enabled) = (Some(hash), Default::default(), true);
+/// The state that the keys of a backup hold.
+pub fn state_of(secret: impl Into<Secrets>, mut keys: Stored) -> State {
+    State::take(&Vault::new(secret), &mut keys)
+}
 
-    // The new openrc has only a password.
-    admin.options.remove(cloud_state::identity::MULTI_FACTOR_ENABLED);
-    state.identity.users.put(admin);
+/// Does [`administrators::reset`] in the keys of a backup. Gives the state that they have then.
+pub fn reset_admin(
+    secret: impl Into<Secrets>,
+    keys: &mut Stored,
+    reset: AdminReset<'_>,
+) -> (State, AdminLogin) {
+    let vault = Vault::new(secret);
+    let mut state = State::take(&vault, &mut keys.clone());
+    let login = administrators::reset(&mut state, reset);
+
+    let mut batch = Batch::default();
     state.stage(&vault, &mut batch);
     apply(keys, batch);
-    Some(state)
+    (state, login)
 }
 
 fn apply(keys: &mut Stored, batch: Batch) {

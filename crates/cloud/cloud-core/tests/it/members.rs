@@ -3,6 +3,7 @@
 
 use crate::world::World;
 use cloud_core::Options;
+use cloud_core::identity::administrators::AdminReset;
 use cloud_core::image::Flow;
 use cloud_core::members::{Command, Incarnation, JobClient, Member, Response, reincarnate};
 use http_core::Method::{Post, Put};
@@ -223,7 +224,10 @@ fn a_new_password_of_a_restore_needs_no_second_factor() {
         state.stage(&vault, &mut batch);
         keys.extend(batch.changes.into_iter().filter_map(|(key, value)| Some((key, value?))));
 
-        let state = cloud_core::members::reset_admin(&[1; 32], keys, "hash".into()).unwrap();
+        let options = &Options::default().roles;
+        let reset =
+            AdminReset { options, password_hash: "hash".into(), now: Default::default(), random: [2; 32] };
+        let (state, _) = cloud_core::members::reset_admin(&[1; 32], keys, reset);
         assert!(state.identity.users.get(&admin.id).unwrap().options.is_empty());
     });
 }
