@@ -128,6 +128,7 @@ impl MonCore {
             old_clients: Default::default(),
             periodic: Default::default(),
             announced: BTreeMap::new(),
+            staleness: None,
             sessions: BTreeMap::new(),
             unproposed: None,
         };
@@ -187,6 +188,11 @@ impl MonCore {
     /// The committed FSMap.
     pub fn fsmap(&self) -> &types::fsmap::FsMap {
         &self.view.mds.map
+    }
+
+    /// Why this monitor must stop: its store is older than an OSD's maps, whose epochs it would use again.
+    pub fn staleness(&self) -> Option<&str> {
+        self.volatile.staleness.as_deref()
     }
 
     /// The monitor map.

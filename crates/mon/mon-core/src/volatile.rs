@@ -27,6 +27,8 @@ pub struct VolatileState {
     pub(crate) periodic: Periodic,
     /// The newest format level that each other monitor read when it last connected.
     pub(crate) announced: BTreeMap<String, u16>,
+    /// The proof that this monitor's store is outdated.
+    pub(crate) staleness: Option<String>,
     /// Sessions with this monitor.
     pub sessions: BTreeMap<SessionId, Session>,
     /// Since when a proposal has been in flight, and how many changes wait.

@@ -35,6 +35,8 @@ fn metadata() -> BTreeMap<String, String> {
 const TICK: Duration = Duration::from_secs(1);
 /// How often it hears of its store's free space and speed.
 const STORE: Duration = Duration::from_secs(5);
+/// It keeps a monitor with an outdated store from being started again, and goes with that store.
+const STALE_MARK: &str = "store.db/outdated";
 
 /// A monitor that listens.
 struct Monitor {
@@ -72,6 +74,11 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let name = config.identity().id.clone();
     let data = PathBuf::from(config.str("mon_data"));
     runtime::auth::check_modes(config)?;
+
+    let stale_mark = data.join(STALE_MARK);
+    if let Ok(why) = std::fs::read_to_string(&stale_mark) {
+        anyhow::bail!("{}. To start with this store anyway, remove {}", why.trim(), stale_mark.display());
+    }
 
     let db = crate::setup::open_store(config)?;
     let opened = store::read_all(&db)?;
@@ -164,6 +171,10 @@ async fn event_loop(
             _ = tick.tick() => {
                 if clock.has_stepped(System::now(), System::mono()) {
                     shell.event(MonEvent::ClockStepped);
+                }
+                if let Some(why) = shell.staleness() {
+                    std::fs::write(data.join(STALE_MARK), &why).with_context(|| why.clone())?;
+                    anyhow::bail!(why);
                 }
                 shell.event(MonEvent::Tick);
                 metrics.follow(shell, shell.metrics_at());

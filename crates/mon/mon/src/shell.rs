@@ -306,6 +306,10 @@ impl Shell {
         self.core().metrics_at()
     }
 
+    pub fn staleness(&self) -> Option<String> {
+        self.core().staleness().map(str::to_owned)
+    }
+
     pub fn min_mon_release(&self) -> u8 {
         self.core().monmap().min_mon_release
     }

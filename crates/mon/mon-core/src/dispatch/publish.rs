@@ -132,7 +132,12 @@ impl MonCore {
                 v.osd.map.epoch
             );
             v.note(LogLevel::Error, line.clone());
-            v.clog(LogPrio::ERROR, line);
+            v.clog(LogPrio::ERROR, line.clone());
+
+            // Among several monitors this one may only lag behind the others.
+            if v.mon.map.mons.len() == 1 {
+                self.volatile.staleness.get_or_insert(line);
+            }
         }
 
         let mut digest = None;
