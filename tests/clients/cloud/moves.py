@@ -175,7 +175,7 @@ ok(f"server create --volume {two} --block-device {mapping} --flavor m1.tiny --ne
 server = until("server", "split", "ACTIVE")["id"]
 same(backup_command("store add here")[0], 0)
 status, said = backup_command(f"create project:{cloud.project}")
-assert status == 0 and f"{lone} is left out" in said and f"{server} is without" in said, said
+assert status == 1 and f"{lone} is left out" in said and f"{server} is without" in said, said
 same(backup_command(f"create volume:{lone}")[0], 1)
 [saved] = json.loads(backup_command(f"list --json server:{server}")[1])
 status, said = backup_command(f"restore {saved['id']} --new {folder}/openrc")

@@ -224,9 +224,9 @@ def restore_all_names_what_has_not_come_back():
         same(ceph("config-key", "dump", "steward/stores/"), {})
 
         loligo("up", "--dir", folder, "--fs")
-        same(left_out(0), {"fs:former:/folder": "run `loligo backup restore --to` for it"})
+        same(left_out(1), {"fs:former:/folder": "run `loligo backup restore --to` for it"})
         same(list(ceph("config-key", "dump", "steward/stores/")), ["steward/stores/near"])
-        assert "NOT restored: fs:former:/folder" in loligo(*restore_all).splitlines()[-1]
+        assert "NOT restored: fs:former:/folder" in loligo(*restore_all, code=1)
 
 
 admin = set_up()

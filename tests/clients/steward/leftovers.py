@@ -49,10 +49,13 @@ def await_next_second():
 
 
 def an_interrupted_runs_image_goes_to_the_servers_project():
-    """A run takes an image as the steward's project, and then gives it away. This one was killed in between."""
+    """Release 0.5 takes an image as the steward's project, and then gives it away. This one was killed in between."""
     server = new_server("photographed")
     loligo("schedule", "add", "snaps", "snapshot", f"server:{server}", *NEVER, "--keep", "last=2")
-    loligo("schedule", "run", "snaps")
+    name = {"loligo_schedule": "scheduled-snaps-2001-01-01-00_00_00_UTC"}
+    cloud.ok("POST", f"{SERVERS}/{server}/action", {"createImage": {"name": "former", "metadata": name}})
+    cloud.until("image", "former", "active")
+    cloud.until("server", server, "ACTIVE")
     [orphan] = cloud.ok("GET", f"{IMAGES}?instance_uuid={server}")["images"]
 
     patch = json.dumps([{"op": "replace", "path": "/owner", "value": admin.project}]).encode()
@@ -64,7 +67,7 @@ def an_interrupted_runs_image_goes_to_the_servers_project():
 
     await_next_second()
     loligo("schedule", "run", "snaps")
-    same(owners(), [cloud.project] * 2)
+    same(owners(), [cloud.project])
 
     await_next_second()
     loligo("schedule", "run", "snaps")

@@ -91,7 +91,6 @@ wait_until $((130 * PATIENCE)) "the schedule runs by itself" has_backup
 "${RESTORE[@]}" 2>&1 >/dev/null | grep 'restored already'
 
 say "a lost password"
-expect_fail 1 'stop it first' "$LOLIGO" cloud reset-password --dir "$OWN"
 cp "$OWN/openrc" former
 "$LOLIGO" down --dir "$OWN" >/dev/null
 "$LOLIGO" cloud reset-password --dir "$OWN"

@@ -35,8 +35,6 @@ def take_snapshot(user, volume):
 def admin(module_cluster):
     module_cluster.up("--osds 1 --osd-size 8G")
     module_cluster.configure_cloud("[identity]\npassword_hash_rounds = 4")
-    # One test needs an administrator in a member's project.
-    module_cluster.configure_cloud("[oslo_policy]\nenforce_new_defaults = false")
     module_cluster.up("--cloud --fake-hypervisor --fake-vcpus 16 --fake-memory 16G --steward")
 
     admin = User.administrator(module_cluster.dir)
@@ -76,20 +74,35 @@ def web(ann, data, name):
     return server
 
 
-def test_a_schedule_takes_and_removes_snapshots_for_their_owner(admin, ann, data, name):
-    # The cloud hashes a server's whole disk. Only an administrator may make one as small as its image.
-    admin.ok("POST", "/compute/v2.1/flavors", {"flavor": {"id": "bare", "name": "bare", "ram": 64, "vcpus": 1, "disk": 0}})
-    boss = admin.add_user(f"boss-{name}", name, "admin")
-    web = boss.new_server("web", [data], AGENT, flavorRef="bare", tags=[name])
-
+def test_a_schedule_takes_and_removes_snapshots_for_their_owner(ann, web, data, name):
     spare = ann.new_volume("spare")
     add_schedule("snapshot", f"tag:{name}", f"volume:{spare}")
     assert "2 snapshots made, 0 removed" in loligo("schedule run all")
     assert "2 snapshots made, 2 removed" in loligo("schedule run all")
 
-    wait_for("the number of Ann's snapshots", lambda: len(ann.all("snapshot")), 1)
-    [copy] = ann.ok("GET", f"/image/v2/images?instance_uuid={web}")["images"]
-    assert copy["name"].startswith("web scheduled-all-")
+    wait_for("the number of Ann's snapshots", lambda: len(ann.all("snapshot")), 2)
+    [taken] = ann.ok("GET", f"{SERVERS}/{web}/snapshots")["snapshots"]
+    assert taken["name"].startswith("scheduled-all-")
+
+    write(f"volumes/volume-{data}", 9)
+    loligo("snapshot rollback web", taken["name"], "--stop", "--openrc", ann.write_openrc(Path("annrc")))
+    assert_has(f"volumes/volume-{data}", 2)
+
+
+def test_a_schedule_that_outgrows_a_quota_says_so_from_the_start(admin, ann, data):
+    admin.ok("PUT", f"/volume/v3/{admin.project}/os-quota-sets/{ann.project}", {"quota_set": {"snapshots": 1}})
+    loligo("schedule add all snapshot", f"volume:{data}", *NEVER, "--keep", "last=24")
+    advice = f"openstack quota set --snapshots 25 {ann.project}"
+    assert advice in loligo("schedule run all")
+
+    refusal = loligo_refuses(1, advice, "schedule run all")
+    assert "{" not in refusal
+
+
+def test_a_single_backup_takes_a_name(ann, name):
+    volume = ann.new_volume(name)
+    loligo("backup create", f"volume:{name}")
+    assert len(backups(volume)) == 1
 
 
 def test_a_schedule_saves_the_whole_cloud_with_its_records(admin, web, data):
@@ -169,14 +182,15 @@ def test_the_check_finds_and_mends_where_records_and_pools_differ(ann, data):
     assert ann.find("volume", lost)["status"] == "error"
 
 
-def test_a_volume_in_error_keeps_its_backups(admin, ann, data):
+def test_a_volume_in_error_keeps_its_backups(module_cluster, admin, ann, data):
     def reset(status):
         admin.ok("POST", f"{admin.paths['volume']}/{data}/action", {"os-reset_status": {"status": status}})
 
     add_schedule("backup", "cloud", "--store", "here")
     loligo("schedule run all")
     reset("error")
-    assert f"{data} is left out" in loligo("schedule run all")
+    loligo_refuses(1, f"{data} is left out", "schedule run all")
+    assert data in module_cluster.health_checks()["BACKUP_INCOMPLETE"][0]
     assert backups(data)
 
     reset("available")

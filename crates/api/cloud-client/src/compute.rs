@@ -12,6 +12,7 @@ use cloud_api::compute::keypairs::{CreatedKeyPair, KeyPairSummary};
 use cloud_api::compute::migrations::Migration;
 use cloud_api::compute::quotas::{ComputeLimits, Limits};
 use cloud_api::compute::servers::Server;
+use cloud_api::identity::Project;
 use cloud_api::image::Image;
 use cloud_api::network::networks::Network;
 use cloud_api::network::ports::Port;
@@ -146,6 +147,13 @@ impl Api {
     pub fn create_flavor(&self, flavor: FlavorSpec<'_>) -> Call<'_, IdOf<Flavor>> {
         let FlavorSpec { id, name, vcpus, ram_mib, disk_gib } = flavor;
         self.create(json!({"id": id, "name": name, "vcpus": vcpus, "ram": ram_mib, "disk": disk_gib}))
+    }
+
+    /// Lets a project use a private flavor, or no longer.
+    pub fn share_flavor(&self, id: &IdOf<Flavor>, project: &IdOf<Project>, is_shared: bool) -> Call<'_, ()> {
+        let action = if is_shared { "addTenantAccess" } else { "removeTenantAccess" };
+        let body = json!({action: {"tenant": project.as_str()}});
+        self.prepare(Method::Post, &path_of(id, "/action")).body(body).returning_nothing()
     }
 
     /// Stores a public key. Without one, the cloud makes a pair and returns its private key.

@@ -3,11 +3,13 @@
 use crate::call::without_nulls;
 use crate::resource::path_of;
 use crate::{Api, Call};
+use cloud_api::identity::Project;
 use cloud_api::image::Image;
 use cloud_api::volume::backups::Backup;
 use cloud_api::volume::messages::Message;
 use cloud_api::volume::quotas::{Limits, VolumeLimits};
 use cloud_api::volume::snapshots::Snapshot;
+use cloud_api::volume::types::VolumeType;
 use cloud_api::volume::volumes::Volume;
 use cloud_api::{Decode, IdOf, Json};
 use http_core::Method;
@@ -103,6 +105,18 @@ impl Api {
                 json!({"os-set_image_metadata": {"metadata": metadata}})
             }
         };
+        self.prepare(Method::Post, &path_of(id, "/action")).body(body).returning_nothing()
+    }
+
+    /// Lets a project use a private volume type, or no longer.
+    pub fn share_volume_type(
+        &self,
+        id: &IdOf<VolumeType>,
+        project: &IdOf<Project>,
+        is_shared: bool,
+    ) -> Call<'_, ()> {
+        let action = if is_shared { "addProjectAccess" } else { "removeProjectAccess" };
+        let body = json!({action: {"project": project.as_str()}});
         self.prepare(Method::Post, &path_of(id, "/action")).body(body).returning_nothing()
     }
 

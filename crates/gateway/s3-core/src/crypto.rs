@@ -45,6 +45,11 @@ pub struct DataKey {
 }
 
 impl DataKey {
+    /// A key of SSE-S3 that is not sealed.
+    pub fn of_bytes(key: Vec<u8>) -> DataKey {
+        DataKey { key, is_customers: false }
+    }
+
     /// The encryption that a new object gets.
     pub fn create(
         io: &dyn Io,

@@ -35,6 +35,7 @@ mod policy;
 mod proxy;
 mod request;
 mod response;
+mod saved_manifest;
 mod signature;
 mod swift;
 mod throttle;
@@ -48,13 +49,15 @@ pub use gateway::{Gateway, Settings, Shared};
 pub use keystone::{
     AccessRules, CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SignedText, Transport,
 };
-pub use large_objects::borrow_segments;
+pub use large_objects::{borrow_segments, is_manifest};
 pub use operations::{Level, OPERATIONS, Operation};
 pub use ops::buckets::check_name as check_bucket_name;
 pub use proxy::TrustedProxies;
 pub use request::{Body, Request, encode_path};
 pub use response::Response;
+pub use saved_manifest::SavedManifest;
 pub use signature::{sign, sign_call};
+pub use swift::containers::check_scoped_name as check_container_name;
 pub use swift::wire::SWIFT_ROOT;
 pub use throttle::Rates;
 pub use vault::{KeySource, Vault};

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::iam::Directory;
 use crate::lease::Lease;
 use crate::objects::History;
-use crate::records::{Bucket, ENFORCED, STANDARD, User};
+use crate::records::{Bucket, ENFORCED, STANDARD, User, bucket_name, tenant_of};
 use crate::registry::{Update, key};
 use crate::store::Store;
 use crate::transaction::Transaction;
@@ -26,6 +26,14 @@ impl Bucket {
     /// True while a restore fills it.
     pub fn is_staging(&self) -> bool {
         self.owner == STAGING_OWNER
+    }
+
+    /// The other full name that its owner would call by the same short name. Of two such buckets, the scoped
+    /// container hides the other one.
+    pub fn twin_name(&self) -> String {
+        let (tenant, name) = self.split_name();
+        let is_scoped = tenant == self.owner;
+        bucket_name(if is_scoped { tenant_of(&self.owner) } else { &self.owner }, name)
     }
 }
 
@@ -134,6 +142,11 @@ impl Store {
             // Whoever has begun to delete it may have removed versions.
             if staging.deletion.is_some() {
                 return Err(Error::NoSuchBucket);
+            }
+
+            let twin: Option<Bucket> = update.get(&key::bucket(&settings.twin_name())).await?;
+            if twin.is_some_and(|twin| twin.owner == settings.owner) {
+                return Err(Error::BucketExists);
             }
 
             unlink(update, &staging).await?;

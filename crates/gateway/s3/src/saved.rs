@@ -9,8 +9,8 @@ use s3_core::admin::change_limits;
 use s3_core::notify::ENDPOINT_SECRET;
 use s3_store::iam::Directory;
 use s3_store::notify::Topic;
-use s3_store::records::{Config, Limits, STANDARD, User};
-use s3_store::registry::key;
+use s3_store::records::{BUCKETS_DEFAULT, Config, Limits, STANDARD, User};
+use s3_store::registry::{Update, key};
 use s3_store::{Error, LocalFuture, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -81,23 +81,38 @@ impl SavedStore {
         })
     }
 
-    /// Gives a restored user its topics, with empty queues, and their logins sealed for another store.
-    pub async fn restore_topics(
+    /// A user's topics.
+    pub fn topics_of<'a>(&'a self, user: &'a str) -> impl Iterator<Item = &'a Topic> {
+        self.topics.iter().filter(move |topic| topic.owner == user)
+    }
+
+    /// A user's IAM users, groups, roles and policies.
+    pub fn directory_of(&self, user: &User) -> Option<&Directory> {
+        self.directories.get(user.account.as_ref()?)
+    }
+
+    /// After how many days the buckets of a deleted project were purged. No restore sets that.
+    pub fn deleted_project_days(&self) -> Option<u32> {
+        self.config.limits.deleted_project_days
+    }
+
+    /// Gives a user a saved topic, with an empty queue, and its login sealed for another store.
+    pub async fn restore_topic(
         &self,
-        user: &str,
+        topic: &Topic,
         master_key: &str,
         session: &Session,
     ) -> anyhow::Result<()> {
         let former = self.vault(master_key)?;
-        for topic in self.topics.iter().filter(|topic| topic.owner == user) {
-            let mut topic = topic.clone();
-            if let Some(sealed) = &mut topic.sealed_endpoint {
-                let url = former.open(ENDPOINT_SECRET, sealed).context("a webhook's login")?;
-                *sealed = session.master.seal(&session.rados, ENDPOINT_SECRET, &url);
-            }
-            session.store.put_topic::<Error>(user, &topic.name, &|_| Ok(topic.clone())).await?;
+
+        let mut topic = topic.clone();
+        if let Some(sealed) = &mut topic.sealed_endpoint {
+            let url = former.open(ENDPOINT_SECRET, sealed).context("a webhook's login")?;
+            *sealed = session.master.seal(&session.rados, ENDPOINT_SECRET, &url);
         }
-        Ok(())
+
+        let keep_or_add = |present: Option<Topic>| Ok(present.unwrap_or_else(|| topic.clone()));
+        Ok(session.store.put_topic::<Error>(&topic.owner, &topic.name, &keep_or_add).await?)
     }
 
     /// The config-key of the monitors that has the master key.
@@ -111,15 +126,28 @@ impl SavedStore {
     }
 
     /// Prepares a cluster for S3 with the former pools, master key and CA. One that is prepared keeps its key
-    /// and CA, since its gateways use them, and gets only the storage classes and limits that it lacks.
+    /// and CA, since its gateways use them, and gets only the settings that it lacks.
     pub fn prepare<'a>(
         &'a self,
         rados: &'a Local,
         master_key: &'a str,
     ) -> LocalFuture<'a, anyhow::Result<Session>> {
         Box::pin(async move {
+            // Each field is named, so that a new one needs a rule. The first three belong to the master key,
+            // and `pools` stands for the classes. Of the secrets, the cloud's is made anew by joining it.
+            let Config {
+                format: _,
+                master_key: _,
+                former_keys: _,
+                classes: _,
+                issuers,
+                limits,
+                secrets,
+                webhook_rules,
+            } = &self.config;
+
             let former = self.vault(master_key)?;
-            let ca = self.config.secrets.get(CA_SECRET).map(|ca| former.open(CA_SECRET, ca)).transpose()?;
+            let ca = secrets.get(CA_SECRET).map(|ca| former.open(CA_SECRET, ca)).transpose()?;
 
             let mut data_pool = None;
             let mut key = Some(parse_key(master_key)?);
@@ -135,10 +163,10 @@ impl SavedStore {
                 Session::prepare(rados.clone(), DEFAULT_POOL, data_pool, key, ca.as_deref()).await?;
 
             let present = session.store.config().await?;
-            if present.limits == Limits::default() && self.config.limits != present.limits {
-                let restore = |limits: &mut Limits| {
+            if present.limits == Limits::default() && *limits != present.limits {
+                let restore = |new: &mut Limits| {
                     // A restore starts no purge: the cloud may not have all its projects back yet.
-                    *limits = Limits { deleted_project_days: None, ..self.config.limits.clone() };
+                    *new = Limits { deleted_project_days: None, ..limits.clone() };
                     Ok(())
                 };
                 change_limits(&session.store, &restore).await?;
@@ -149,10 +177,15 @@ impl SavedStore {
                 ensure_pool(rados, pool).await?;
                 session.add_class(class, pool).await?;
             }
-            for (url, keys) in
-                self.config.issuers.iter().filter(|(url, _)| !present.issuers.contains_key(*url))
-            {
+            for (url, keys) in issuers.iter().filter(|(url, _)| !present.issuers.contains_key(*url)) {
                 oidc::set(&session.store, url, Some(keys)).await?;
+            }
+            if present.webhook_rules.is_empty() && !webhook_rules.is_empty() {
+                let allow = |config: &mut Config| {
+                    config.webhook_rules.clone_from(webhook_rules);
+                    Ok(())
+                };
+                session.configure(allow).await?;
             }
 
             session.store.registry.refresh().await?;
@@ -169,7 +202,7 @@ impl SavedStore {
     ) -> anyhow::Result<(User, Option<Directory>)> {
         let former = self.vault(master_key)?;
         let mut user = user.clone();
-        let mut directory = user.account.as_ref().and_then(|account| self.directories.get(account)).cloned();
+        let mut directory = self.directory_of(&user).cloned();
         if directory.is_none() {
             // The user was deleted while the backup ran.
             user.account = None;
@@ -188,5 +221,97 @@ impl SavedStore {
             }
         }
         Ok((user, directory))
+    }
+}
+
+/// A user with the settings and keys of its saved self, where it has none of its own.
+fn merged(present: User, saved: User) -> User {
+    fn or<T: Default + PartialEq>(present: T, saved: T) -> T {
+        if present == T::default() { saved } else { present }
+    }
+
+    // Each field is named, so that a new one needs a rule.
+    let User {
+        id: _,
+        display_name: _,
+        is_project: _,
+        account: _,
+        email,
+        is_suspended,
+        max_buckets,
+        mut keys,
+        mut members,
+        caps,
+        user_quota,
+        bucket_quota,
+        temp_url_keys,
+        metadata,
+    } = saved;
+    keys.extend(present.keys);
+    members.extend(present.members);
+
+    User {
+        keys,
+        members,
+        email: or(present.email, email),
+        is_suspended: present.is_suspended || is_suspended,
+        max_buckets: if present.max_buckets == BUCKETS_DEFAULT { max_buckets } else { present.max_buckets },
+        caps: or(present.caps, caps),
+        user_quota: or(present.user_quota, user_quota),
+        bucket_quota: or(present.bucket_quota, bucket_quota),
+        temp_url_keys: or(present.temp_url_keys, temp_url_keys),
+        metadata: or(present.metadata, metadata),
+        ..present
+    }
+}
+
+impl Session {
+    /// Gives a user that was made anew what its saved self had, as [`SavedStore::user_for`] gives that. Its
+    /// own IAM directory is replaced only if that is empty. `PreconditionFailed` if another user has one of
+    /// the keys, the address or the account's number.
+    pub fn merge_user<'a>(
+        &'a self,
+        saved: &'a User,
+        directory: Option<&'a Directory>,
+    ) -> LocalFuture<'a, Result<(), Error>> {
+        let merge = async move |update: &mut Update<'_>| {
+            let present: User = update.get(&key::user(&saved.id)).await?.ok_or(Error::NoSuchUser)?;
+            let mut user = merged(present, saved.clone());
+
+            let email = (!user.email.is_empty()).then(|| key::email(&user.email));
+            for pointer in user.keys.keys().map(|access| key::access(access)).chain(email) {
+                match update.get::<String>(&pointer).await? {
+                    None => update.put(&pointer, &user.id),
+                    Some(holder) if holder == user.id => {}
+                    Some(_) => return Err(Error::PreconditionFailed),
+                }
+            }
+
+            let own: Option<Directory> = match &user.account {
+                Some(account) => update.get(&key::iam(account)).await?,
+                None => None,
+            };
+            let is_unused = own.as_ref().is_none_or(|own| own.entities.is_empty());
+            if let Some(directory) = directory.filter(|_| is_unused && user.account != saved.account) {
+                if update.get::<Directory>(&key::iam(&directory.account)).await?.is_some() {
+                    return Err(Error::PreconditionFailed);
+                }
+                if let Some(own) = own {
+                    update.remove_directory(&own.account).await?;
+                }
+                update.put_directory(directory).await?;
+                user.account = Some(directory.account.clone());
+            }
+
+            update.put(&key::user(&user.id), &user);
+            Ok(())
+        };
+
+        Box::pin(async move {
+            if directory.is_some() {
+                self.store.require_level_4("IAM").await?;
+            }
+            self.store.registry.update(merge).await
+        })
     }
 }

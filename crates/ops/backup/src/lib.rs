@@ -17,6 +17,9 @@ pub mod guest_files;
 pub mod holders;
 mod in_flight;
 mod index;
+pub mod iscsi;
+mod layers;
+mod left_out;
 mod limits;
 mod listing;
 mod lock;
@@ -42,6 +45,7 @@ mod workers;
 
 pub use cache::cache_folder;
 pub use in_flight::InFlight;
+pub use left_out::LeftOut;
 pub use limits::Limits;
 pub use lock::FoundLock;
 pub use owner::User;
@@ -50,7 +54,7 @@ pub use repository::{Backup, Files, Repository, as_tag, new_password};
 pub use s3::S3Access;
 pub use staging::{StagingImage, clear_staging_images, new_staging_name};
 pub use store::Store;
-pub use waiting::WaitStatus;
+pub use waiting::{Wait, WaitStatus};
 
 fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];

@@ -42,7 +42,7 @@ pub(crate) fn warn(text: &str) {
 }
 
 /// A wait that was announced. It ends when this is dropped.
-pub(crate) struct Wait {
+pub struct Wait {
     text: String,
     status: WaitStatus,
 }

@@ -46,7 +46,8 @@ pub(crate) fn headline(Problem { code, text, .. }: &Problem) -> String {
     };
 
     let headline = match code.as_str() {
-        "BACKUP_FAILED" => failure("backup"),
+        "BACKUP_FAILED" | "BACKUP_INCOMPLETE" => failure("backup"),
+        "DRILL_FAILED" => failure("drill"),
         "SNAPSHOT_FAILED" => failure("snapshot"),
         "NOTIFY_FAILED" => Some(format!("alert target {text}")),
         code if code.starts_with("SCHEDULE_") => Some(format!("schedule {text}")),
@@ -61,8 +62,8 @@ fn ending(Problem { code, subject, .. }: &Problem) -> String {
         STEWARD_DOWN => return "the steward runs again, after an outage".to_owned(),
         "MON_QUORUM_LOST" => return "the monitors have a quorum again".to_owned(),
         "CLOUD_DOWN" => "the outage of the cloud's API".to_owned(),
-        "BACKUP_FAILED" => format!("the alert about backup schedule {subject}"),
-        code if code == "SNAPSHOT_FAILED" || code.starts_with("SCHEDULE_") => {
+        "BACKUP_FAILED" | "BACKUP_INCOMPLETE" => format!("the alert about backup schedule {subject}"),
+        code if ["SNAPSHOT_FAILED", "DRILL_FAILED"].contains(&code) || code.starts_with("SCHEDULE_") => {
             format!("the alert about schedule {subject}")
         }
         code if subject.is_empty() => format!("the alert {code}"),

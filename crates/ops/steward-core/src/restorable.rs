@@ -1,20 +1,58 @@
 //! Which of a former cluster's settings and users a restore brings to a new one.
 
 use crate::fs_schedules::FsPath;
-use crate::verification::Unverified;
-use crate::{ClusterName, Damping, Entry, Schedule, StoreSettings, Target, keys};
+use crate::requests::{REPLY_PREFIX, REQUEST_PREFIX};
+use crate::verification::{Unverified, Verification};
+use crate::{CloudLink, ClusterName, Damping, Entry, Gateway, Schedule, StoreSettings, Target, keys};
 use std::collections::BTreeMap;
 
-/// The others belong to the former hosts, as the gateways' addresses do, or are a steward's state.
-const TABLES: [&str; 7] = [
-    Target::TABLE,
-    StoreSettings::TABLE,
-    Schedule::TABLE,
-    Damping::TABLE,
-    FsPath::TABLE,
-    ClusterName::TABLE,
-    Unverified::TABLE,
+/// Where one of the steward's keys is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Validity {
+    /// It is the operator's choice, and a restore brings it to another cluster.
+    Anywhere,
+    /// It describes this cluster's hosts, cloud or stores, so it only outlasts a rebuild of the monitors.
+    ThisCluster,
+    /// It is about work in progress.
+    Now,
+}
+
+const TABLES: [(&str, Validity); 10] = [
+    (Target::TABLE, Validity::Anywhere),
+    (StoreSettings::TABLE, Validity::Anywhere),
+    (Schedule::TABLE, Validity::Anywhere),
+    (Damping::TABLE, Validity::Anywhere),
+    (FsPath::TABLE, Validity::Anywhere),
+    (ClusterName::TABLE, Validity::Anywhere),
+    (Unverified::TABLE, Validity::Anywhere),
+    (Gateway::TABLE, Validity::ThisCluster),
+    (CloudLink::TABLE, Validity::ThisCluster),
+    (Verification::TABLE, Validity::ThisCluster),
 ];
+
+/// The keys that are no entries. One that ends in a slash is a prefix.
+const OTHER_KEYS: [(&str, Validity); 11] = [
+    (keys::DEPLOYED, Validity::ThisCluster),
+    (keys::LEASE, Validity::Now),
+    (keys::STATE, Validity::Now),
+    (keys::RUN, Validity::Now),
+    (keys::HEARTBEAT, Validity::Now),
+    (keys::SCRAPE, Validity::Now),
+    (keys::RESTORED, Validity::Now),
+    (keys::REBUILT, Validity::Now),
+    (keys::INCOMPLETE_RESTORE, Validity::Now),
+    (REQUEST_PREFIX, Validity::Now),
+    (REPLY_PREFIX, Validity::Now),
+];
+
+/// `None` for a key that is not the steward's.
+pub fn validity(key: &str) -> Option<Validity> {
+    let table = key.strip_prefix(keys::PREFIX)?.split_once('/').map(|(table, _)| table);
+    let is_it = |known: &str| if known.ends_with('/') { key.starts_with(known) } else { key == known };
+
+    let of_table = TABLES.iter().find(|(known, _)| table == Some(*known));
+    of_table.or(OTHER_KEYS.iter().find(|(known, _)| is_it(known))).map(|(_, validity)| *validity)
+}
 
 /// What a restore does with the entries that the former `cluster.toml` had set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,10 +71,7 @@ pub fn settings<'a>(
     let of_file = saved.get(keys::DEPLOYED).filter(|_| deployed == DeployedEntries::Leave);
     let of_file: Vec<String> = of_file.and_then(|list| serde_json::from_str(list).ok()).unwrap_or_default();
 
-    let is_setting = |key: &str| {
-        let table = key.strip_prefix(keys::PREFIX).and_then(|rest| rest.split_once('/'));
-        table.is_some_and(|(table, _)| TABLES.contains(&table))
-    };
+    let is_setting = |key: &str| validity(key) == Some(Validity::Anywhere);
     saved
         .iter()
         .filter(|(key, _)| is_setting(key) && !present.contains_key(*key) && !of_file.contains(key))
@@ -92,6 +127,30 @@ pub fn rbd_users(keyring: &str) -> Vec<(&str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The text between `start` and the next quote, in each line that has it.
+    fn literals<'a>(source: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
+        source.lines().filter_map(move |line| line.split_once(start)?.1.split('"').next())
+    }
+
+    #[test]
+    fn each_kind_of_key_has_a_rule_for_restores() {
+        let mut found = Vec::new();
+        for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src")).unwrap() {
+            let source = std::fs::read_to_string(file.unwrap().path()).unwrap_or_default();
+            let code = source.split("#[cfg(test)]").next().unwrap();
+            found.extend(
+                literals(code, "const TABLE: &str = \"").map(|table| format!("steward/{table}/name")),
+            );
+            found.extend(literals(code, ": &str = \"steward/").map(|key| format!("steward/{key}")));
+        }
+        found.retain(|key| key != keys::PREFIX);
+
+        assert!(found.len() >= TABLES.len() + OTHER_KEYS.len(), "{found:?}");
+        for key in found {
+            assert!(validity(&key).is_some(), "add {key} to TABLES or OTHER_KEYS");
+        }
+    }
 
     #[test]
     fn only_absent_settings_come_back() {

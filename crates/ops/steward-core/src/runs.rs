@@ -1,7 +1,8 @@
 //! [`Runs`]: the runs of one schedule.
 //!
 //! A run is stored as begun before it begins, and is never begun again. One that a steward finds begun, and
-//! does not have under way, is reported as interrupted.
+//! does not have under way, is reported as interrupted. Another run then takes its place, but only once, since
+//! the job itself may be what ends the steward.
 
 use crate::{Check, Job, Schedule};
 use schedule::{Cursor, Event, TimeZone, timestamp};
@@ -9,6 +10,10 @@ use serde::{Deserialize, Serialize};
 
 /// A run is not overdue before it has had so many seconds.
 const GRACE: i64 = 600;
+/// The summary of a run whose steward has ended.
+pub const INTERRUPTED: &str = "it was interrupted";
+/// Stands for the request of a run that makes up for an interrupted one.
+const REPETITION: &str = "repetition";
 
 /// The end of a run.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +26,9 @@ pub struct Outcome {
     pub made: u64,
     /// Those that it removed.
     pub removed: u64,
+    /// It is not ok only because it has left something out.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_incomplete: bool,
 }
 
 impl Outcome {
@@ -31,7 +39,7 @@ impl Outcome {
 
     /// True if nothing has failed, but there was nothing to save.
     pub fn is_empty(&self, job: Job) -> bool {
-        self.is_ok && self.made == 0 && matches!(job, Job::Backup | Job::Snapshot)
+        self.is_ok && self.made == 0 && matches!(job, Job::Backup | Job::Snapshot | Job::Drill)
     }
 }
 
@@ -90,6 +98,10 @@ impl Runs {
             return None;
         }
 
+        let was_interrupted = self.last.as_ref().is_some_and(|(_, outcome)| outcome.summary == INTERRUPTED);
+        let repeats = was_interrupted && self.request.as_deref() != Some(REPETITION);
+        let request = request.or(repeats.then_some(REPETITION));
+
         // An instant names a run's snapshots, so a requested run takes one of its own.
         let last = self.last.as_ref().map(|(at, _)| *at);
         let at = match self.cursor.advance(schedule.when, zone, now) {
@@ -127,10 +139,16 @@ impl Runs {
 
     /// What the operator must know.
     pub fn checks(&self, name: &str, schedule: &Schedule, zone: &TimeZone, now: i64) -> Vec<Check> {
-        let code = if schedule.job == Job::Snapshot { "SNAPSHOT_FAILED" } else { "BACKUP_FAILED" };
+        let code = |outcome: &Outcome| match schedule.job {
+            Job::Snapshot => "SNAPSHOT_FAILED",
+            Job::Drill => "DRILL_FAILED",
+            _ if outcome.is_incomplete => "BACKUP_INCOMPLETE",
+            _ => "BACKUP_FAILED",
+        };
         let failed = self.last.as_ref().filter(|(_, outcome)| !outcome.is_ok);
-        let failed =
-            failed.map(|(at, outcome)| (code, format!("failed at {}: {}", timestamp(*at), outcome.summary)));
+        let failed = failed.map(|(at, outcome)| {
+            (code(outcome), format!("failed at {}: {}", timestamp(*at), outcome.summary))
+        });
 
         let is_late = |at: &i64| now > schedule.when.next_after(self.cursor.0, zone).max(at + GRACE);
         let late = |at| format!("still runs for {}, and the next run is due", timestamp(at));
@@ -177,6 +195,24 @@ mod tests {
         assert_eq!(runs.begin(&schedule, &zone, 11_001, Some("again")), None);
         assert_eq!(runs.begin(&schedule, &zone, 14_400, None), Some(14_400));
         assert!(codes(&runs, 14_400).is_empty());
+    }
+
+    #[test]
+    fn an_interrupted_run_is_made_up_for_once() {
+        let schedule = json!({"job": "verify", "when": "hourly", "store": "s"});
+        let schedule = serde_json::from_value::<Schedule>(schedule).unwrap();
+        let mut runs = Runs::new(0);
+        let mut interrupt = |now| {
+            let begun = runs.begin(&schedule, &TimeZone::UTC, now, None);
+            runs.end(Outcome::failure(INTERRUPTED));
+            begun
+        };
+
+        assert_eq!(interrupt(3600), Some(3600));
+        assert_eq!(interrupt(3700), Some(3700));
+        assert_eq!(interrupt(3800), None);
+        assert_eq!(interrupt(7200), Some(7200));
+        assert_eq!(interrupt(7300), Some(7300));
     }
 
     #[test]

@@ -63,6 +63,11 @@ pub trait Entry: Serialize + DeserializeOwned {
         None
     }
 
+    /// The same for release 0.5, and level 5.
+    fn field_of_level_5(&self) -> Option<&'static str> {
+        None
+    }
+
     /// The key of the one with this name.
     fn key(name: &str) -> String {
         format!("{}{}/{name}", keys::PREFIX, Self::TABLE)
@@ -245,6 +250,8 @@ pub enum Job {
     Verify,
     /// Removes the data that no backup needs.
     Prune,
+    /// Restores servers as copies on an isolated network, sees them boot, and deletes them.
+    Drill,
 }
 
 /// A job with its times.
@@ -279,6 +286,10 @@ impl Entry for Schedule {
         saves_tree.then_some("a backup of a bucket or a folder")
     }
 
+    fn field_of_level_5(&self) -> Option<&'static str> {
+        (self.job == Job::Drill).then_some("a drill")
+    }
+
     fn check(&self) -> Result<(), String> {
         let has = |test: fn(&Selector) -> bool| self.select.iter().any(test);
         let refusal = match self.job {
@@ -287,12 +298,18 @@ impl Entry for Schedule {
             Job::Snapshot if has(|s| *s == Selector::Storage) => {
                 "storage is for backups: write fs:NAME:/PATH"
             }
-            Job::Backup | Job::Verify | Job::Prune if self.store.is_none() => "its job needs a store",
+            Job::Backup | Job::Verify | Job::Prune | Job::Drill if self.store.is_none() => {
+                "its job needs a store"
+            }
             Job::Snapshot if has(|s| matches!(s, Selector::Bucket(_))) => "buckets have no snapshots",
             Job::Backup if has(|s| matches!(s, Selector::Fs(_, path) if !path.starts_with('/'))) => {
                 "a folder's path begins with a slash: write fs:NAME:/PATH"
             }
-            Job::Backup | Job::Snapshot if self.select.is_empty() => "it selects nothing",
+            Job::Backup | Job::Snapshot | Job::Drill if self.select.is_empty() => "it selects nothing",
+            Job::Drill if has(|s| !s.needs_cloud() || matches!(s, Selector::Volume(_))) => {
+                "a drill is for servers: write server:ID, tag:TAG, project:ID or cloud"
+            }
+            Job::Drill if self.keep != Retention::default() => "a drill keeps nothing, and takes no keep",
             Job::Verify | Job::Prune if !self.select.is_empty() || self.keep != Retention::default() => {
                 "its job is for the whole store, and takes neither select nor keep"
             }

@@ -1,8 +1,10 @@
 //! `loligo backup check`: what the cloud's records and its pools disagree on.
 
 use crate::Cluster;
-use crate::cloud::{self, Disk, Resource};
+use crate::cloud::{self, Disk, Inventory, Resource};
+use crate::drill::hide_sandboxes;
 use crate::jobs::backups::with_images;
+use crate::jobs::templates;
 use crate::lost_snapshots::{self, LostSnapshot};
 use backup::disks::pool;
 use backup::holders::{self, Action};
@@ -24,6 +26,8 @@ pub enum Finding {
     Server(String, String),
     Volume(String, String),
     Image(String, String),
+    /// With the id of a snapshot that it consists of.
+    Template(String, String),
     Snapshot(LostSnapshot),
     Unrecorded(String, String),
     /// A volume whose image has another size than its record.
@@ -46,6 +50,9 @@ impl fmt::Display for Finding {
                 write!(f, "volume {id} lacks its image {at}; the mend sets it to error")
             }
             Finding::Image(id, at) => write!(f, "image {id} lacks its file {at}; the mend deactivates it"),
+            Finding::Template(id, snapshot) => {
+                write!(f, "image {id} lacks its snapshot {snapshot}; the mend deactivates it")
+            }
             Finding::Snapshot(lost) => {
                 write!(f, "{lost}; the mend deletes its record")
             }
@@ -165,11 +172,29 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
         }
     };
 
-    lacking(&inventory.servers, "error", Finding::Server);
-    lacking(&inventory.volumes, "error", Finding::Volume);
+    let mut lasting = Inventory {
+        servers: inventory.servers.clone(),
+        volumes: inventory.volumes.clone(),
+        images: Vec::new(),
+        pools: Vec::new(),
+    };
+    hide_sandboxes(api, &mut lasting).await?;
+    lacking(&lasting.servers, "error", Finding::Server);
+    lacking(&lasting.volumes, "error", Finding::Volume);
     lacking(&inventory.images, "deactivated", Finding::Image);
 
-    findings.extend(lost_snapshots::find(cluster, api, &inventory).await?.into_iter().map(Finding::Snapshot));
+    let lost = lost_snapshots::find(cluster, api, &inventory).await?;
+    let is_lost = |snapshot: &String| {
+        lost.iter().any(|lost| matches!(lost, LostSnapshot::OfVolume { id, .. } if id == snapshot))
+            || templates::volume_with(&inventory, snapshot).is_none()
+    };
+    for image in inventory.images.iter().filter(|image| image.status == "active") {
+        // Its owner can write any text there.
+        let snapshots = templates::snapshots_of(api, image).await?.into_iter();
+        let missing = snapshots.filter(|id| cloud_api::is_uuid(id)).filter(is_lost);
+        findings.extend(missing.map(|snapshot| Finding::Template(image.id.clone(), snapshot)));
+    }
+    findings.extend(lost.into_iter().map(Finding::Snapshot));
 
     for volume in &inventory.volumes {
         for disk in volume.disks.iter().filter(|disk| is_there(disk) == Some(true)) {
@@ -199,7 +224,7 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
     let call = match finding {
         Finding::Server(id, _) => api.act_on_server(&id.into(), ServerAction::ResetState(ResetTarget::Error)),
         Finding::Volume(id, _) => api.act_on_volume(&id.into(), VolumeAction::ResetStatus("error")),
-        Finding::Image(id, _) => api.deactivate_image(&id.into()),
+        Finding::Image(id, _) | Finding::Template(id, _) => api.deactivate_image(&id.into()),
         Finding::Snapshot(lost) => return lost.delete(api).await,
         Finding::Unrecorded(name, image) => {
             let pool = pool(&cluster.rados, name).await?;

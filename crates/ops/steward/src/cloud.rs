@@ -2,8 +2,11 @@
 
 use anyhow::{Context, anyhow};
 use cloud_api::IdOf;
+use cloud_api::compute::servers::Server;
+use cloud_api::compute::snapshots::{ServerSnapshot, ServerSnapshotStatus};
 use cloud_api::volume::volumes::Volume;
-use cloud_client::{Api, Auth, Call, Microversion, connect};
+use cloud_client::{Api, Auth, Call, Error, Microversion, connect, refusal_message};
+use levels::{CloudLevel, Level};
 use serde_json::Value;
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,10 +22,11 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(7 * 3600);
 /// The largest response: a backup of the cloud's records.
 const RECORDS_BYTES_MAX: usize = 4 << 30;
 
-async fn log_in_at(node: &str, link: &CloudLink) -> anyhow::Result<Api> {
-    let client = connect(node, link.ca.as_deref(), Api::TIMEOUT)?;
+/// Logs in at `HOST:PORT`. `ca` is the fingerprint of the cloud's CA, if it has TLS.
+pub async fn open(node: &str, ca: Option<&str>, auth: Auth) -> anyhow::Result<Api> {
+    let client = connect(node, ca, Api::TIMEOUT)?;
     let client = client.detecting_dead_peers().with_body_max(RECORDS_BYTES_MAX);
-    Ok(Api::open(Rc::new(client), Auth::application_credential(&link.id, &link.secret)).await?)
+    Ok(Api::open(Rc::new(client), auth).await?)
 }
 
 /// Logs in at the first node that serves.
@@ -30,7 +34,8 @@ pub async fn log_in(link: Option<&CloudLink>) -> anyhow::Result<Api> {
     let link = link.context("the steward has no login at a cloud: see `loligo steward join-cloud`")?;
     let mut failure = anyhow!("the cloud has no address");
     for node in &link.nodes {
-        match timeout(LOGIN_TIMEOUT, log_in_at(node, link)).await {
+        let auth = Auth::application_credential(&link.id, &link.secret);
+        match timeout(LOGIN_TIMEOUT, open(node, link.ca.as_deref(), auth)).await {
             Ok(Ok(api)) => return Ok(api),
             Ok(Err(e)) => failure = e,
             Err(_) => failure = anyhow!("the cloud does not answer at {node}"),
@@ -38,6 +43,53 @@ pub async fn log_in(link: Option<&CloudLink>) -> anyhow::Result<Api> {
     }
 
     Err(failure)
+}
+
+/// An error with its causes. Of the cloud's refusal it has the sentence, and not the JSON around that.
+pub fn describe(error: &anyhow::Error) -> String {
+    let describe_cause = |cause: &(dyn std::error::Error + 'static)| match cause.downcast_ref() {
+        Some(Error::Refused { response, .. }) => match refusal_message(response) {
+            Some(message) => format!("the cloud answers {}: {message}", response.status),
+            None => cause.to_string(),
+        },
+        _ => cause.to_string(),
+    };
+    Vec::from_iter(error.chain().map(describe_cause)).join(": ")
+}
+
+pub async fn has_server_snapshots(api: &Api) -> anyhow::Result<bool> {
+    Ok(api.format_level().await?.in_use >= CloudLevel::V4.number())
+}
+
+/// Waits for the end of the work on a server's snapshot, and fails if that has failed. Until then the server
+/// refuses other work.
+pub async fn await_snapshot(
+    api: &Api,
+    server: &IdOf<Server>,
+    id: &IdOf<ServerSnapshot>,
+) -> anyhow::Result<()> {
+    let began = Instant::now();
+    loop {
+        let snapshot = match api.server_snapshot(server, id).await {
+            Err(error) if error.status() == Some(404) => return Ok(()),
+            shown => shown?,
+        };
+        if matches!(snapshot.status, ServerSnapshotStatus::Available | ServerSnapshotStatus::Error) {
+            return snapshot.reason.map_or(Ok(()), |reason| Err(anyhow!(reason)));
+        }
+
+        anyhow::ensure!(
+            began.elapsed() < SETTLE_TIMEOUT,
+            "the snapshot is still {}",
+            snapshot.status.as_str()
+        );
+        sleep(poll_period(began)).await;
+    }
+}
+
+/// It grows with the time that was waited.
+pub fn poll_period(began: Instant) -> Duration {
+    (began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(5))
 }
 
 /// A volume, in the first microversion that names its encryption key.
@@ -74,6 +126,6 @@ pub async fn await_status<R: cloud_client::Resource>(
         let has_failed =
             status.starts_with("error") || status == "killed" || began.elapsed() > SETTLE_TIMEOUT;
         anyhow::ensure!(!has_failed, "{} is {status}", show.request().path);
-        sleep((began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(5))).await;
+        sleep(poll_period(began)).await;
     }
 }

@@ -4,18 +4,20 @@ use crate::api::BackupApi;
 use crate::cloud::{items, text};
 use crate::cluster::{Changes, Cluster, ClusterArgs, read, to_json};
 use crate::disk_health;
+use crate::drill::Sweeper;
 use crate::jobs::{self, Run, Running};
 use crate::nfs_exports::{EXPORT_FAILED, ExportWatch};
 use crate::notifier::{Notifier, stamp};
 use crate::probes::Probes;
 use crate::quorum::QuorumWatch;
 use crate::requests::Requests;
+use crate::settings_copy::{self, SettingsCopy};
 use anyhow::Context;
 use levels::{Level, StorageLevel};
 use runtime::{Service, System, spawn_local};
 use schedule::TimeZone;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
@@ -26,7 +28,8 @@ use steward_core::disk_services::{self, DiskServiceWatch};
 use steward_core::mirrors::{self, MirrorWatch};
 use steward_core::standby::{Heartbeat, StandbyWatch};
 use steward_core::{
-    Check, Election, Lease, Origin, Outcome, Runs, Settings, State, Target, disk_jobs, keys, verification,
+    Check, Election, INTERRUPTED, Job, Lease, Origin, Outcome, Runs, Settings, State, Target, disk_jobs,
+    keys, verification,
 };
 use tokio::task::JoinHandle;
 
@@ -91,6 +94,7 @@ struct Leadership {
     standbys: StandbyWatch,
     requests: Requests,
     api: BackupApi,
+    sweeper: Sweeper,
     renewed: Duration,
 }
 
@@ -101,6 +105,7 @@ struct Steward {
     election: Election,
     leadership: Option<Leadership>,
     quorum: QuorumWatch,
+    settings_copy: SettingsCopy,
     next_heartbeat: Duration,
 }
 
@@ -200,6 +205,18 @@ impl Leadership {
         Ok(())
     }
 
+    /// The instants of the runs that may be drills. A schedule may have been removed while it runs.
+    fn running_drills(&self, settings: &Settings) -> BTreeSet<i64> {
+        let may_be_drill =
+            |name| settings.schedules.get(name).is_none_or(|schedule| schedule.job == Job::Drill);
+        self.state
+            .runs
+            .iter()
+            .filter(|(name, _)| may_be_drill(*name))
+            .filter_map(|(_, runs)| runs.running)
+            .collect()
+    }
+
     /// Takes in the runs that have ended, and gives a line for each.
     fn end_runs(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
@@ -209,7 +226,7 @@ impl Leadership {
                     runs.waiting = job.waiting();
                     job.outcome()
                 }
-                None => Some(Outcome::failure("it was interrupted")),
+                None => Some(Outcome::failure(INTERRUPTED)),
             };
             if let Some(outcome) = outcome {
                 lines.push(format!(
@@ -332,6 +349,9 @@ impl Steward {
         checks.extend(leader.disk_services.checks.iter().cloned());
         checks.extend(leader.failed_exports.iter().cloned());
         checks.extend(leader.notifier.checks(&settings.notify));
+        checks.extend(settings_copy::check(stored, settings));
+        let omissions = read::<Vec<String>>(stored, keys::INCOMPLETE_RESTORE).unwrap_or_default();
+        checks.extend(omissions.iter().map(|omission| Check::warning("RESTORE_INCOMPLETE", omission)));
         state.checks = bounded(checks);
         let targets = Target::recipients(&settings.notify);
         let is_old =
@@ -375,6 +395,8 @@ impl Steward {
         leader.api.follow(&self.cluster_args, &self.args.dir, settings, &leader.state);
         lines.extend(is_new.then(|| format!("the steward {} leads", self.args.id)));
         leader.notifier.dispatch(&leader.state.ledger, &settings.notify, &origin, self.interval * RETRY);
+        let drills = leader.running_drills(settings);
+        leader.sweeper.follow(settings, drills);
         for (name, at) in begun {
             let run = Run { name: name.clone(), at, settings: settings.clone(), dir: self.args.dir.clone() };
             leader.jobs.insert(name, Running::start(self.cluster_args.clone(), run)?);
@@ -408,6 +430,11 @@ impl Steward {
         stored: &BTreeMap<String, String>,
         elapsed: Duration,
     ) -> anyhow::Result<()> {
+        if self.settings_copy.give_back(cluster, stored).await? {
+            return Ok(());
+        }
+        self.settings_copy.follow(cluster, stored);
+
         let monmap = cluster.json(json!({"prefix": "mon dump"})).await?;
         let mut settings = Settings::read(stored).with_default_verification();
         settings.gateways.retain(|name, gateway| !gateway.is_orphaned(name, &monmap));
@@ -461,6 +488,7 @@ async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()>
 
     let interval = Duration::from_secs(args.interval.secs().unsigned_abs());
     let quorum = QuorumWatch::load(&args.dir);
+    let settings_copy = SettingsCopy::load(&args.dir);
     let mut steward = Steward {
         args,
         cluster_args,
@@ -468,6 +496,7 @@ async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()>
         election: Election::default(),
         leadership: None,
         quorum,
+        settings_copy,
         next_heartbeat: Duration::ZERO,
     };
     let mut session = None;

@@ -3,6 +3,7 @@
 //! Ring 4, around `steward-core`. One runs beside each monitor (`daemon`). This crate also has the commands
 //! `loligo notify`, `schedule`, `backup`, `steward` and `support-bundle`.
 
+mod accounts;
 mod api;
 pub mod bundle;
 mod check;
@@ -13,7 +14,9 @@ mod contents;
 mod daemon;
 mod deliver;
 mod disk_health;
+mod drill;
 mod file_systems;
+mod full_pools;
 mod jobs;
 mod join;
 mod key_pair;
@@ -25,24 +28,24 @@ mod quorum;
 mod requests;
 mod restore;
 mod saved;
+mod settings_copy;
 mod smtp;
 mod verification;
 
 pub use cluster::{Cluster, ClusterArgs};
 pub use join::join_cloud;
 pub use restore::Report;
+pub use steward_core::keys::REBUILT as REBUILT_KEY;
 
 /// True for a config-key that a running steward, or its joining a cloud, writes anew. A saved value is
 /// outdated.
 pub fn is_renewed_key(key: &str) -> bool {
-    use steward_core::{CloudLink, Entry, keys};
+    use steward_core::restorable::{Validity, validity};
+    use steward_core::verification::Verification;
+    use steward_core::{CloudLink, Entry};
 
-    [keys::LEASE, keys::STATE, keys::SCRAPE, keys::RESTORED].contains(&key)
-        || key.starts_with(keys::HEARTBEAT)
-        || key.starts_with(keys::RUN)
-        || key.starts_with(steward_core::requests::REQUEST_PREFIX)
-        || key.starts_with(steward_core::requests::REPLY_PREFIX)
-        || key.starts_with(&steward_core::verification::Verification::key(""))
+    validity(key) == Some(Validity::Now)
+        || key.starts_with(&Verification::key(""))
         || key == CloudLink::key(CloudLink::NAME)
 }
 

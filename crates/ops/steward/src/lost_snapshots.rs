@@ -1,6 +1,6 @@
 //! Snapshots that the cloud's records list, and that their disks lack.
 //!
-//! A backup has no snapshots, but its records list them. `restore-all` runs before the restored cloud does,
+//! A backup has only the snapshots of templates, but its records list all. `restore-all` runs before the restored cloud does,
 //! so it leaves a key at the monitors, and the snapshots' records go when the stewards join that cloud.
 
 use crate::Cluster;
@@ -8,11 +8,13 @@ use crate::cloud::{Disk, Inventory, Resource};
 use anyhow::{bail, ensure};
 use backup::disks::pool;
 use cloud_api::compute::snapshots::{ServerSnapshot, ServerSnapshotStatus};
+use cloud_api::volume::backups::Backup;
 use cloud_api::volume::snapshots::Snapshot;
 use cloud_client::Api;
 use levels::{Level, StorageLevel};
 use rados::Errno;
 use rbd::{Header, directory};
+use runtime::say;
 use std::fmt;
 use std::time::Duration;
 use steward_core::keys;
@@ -148,8 +150,21 @@ pub async fn delete_if_expected(cluster: &Cluster, api: &Api) -> anyhow::Result<
         return Ok(());
     }
 
+    let lost = find(cluster, api, &api.inventory().await?).await?;
+    if !lost.is_empty() {
+        say::aside(&format!(
+            "{} snapshots were in no backup, and are deleted: see `ceph log last`",
+            lost.len()
+        ));
+    }
+    if !api.list::<Backup>(&[("all_tenants", "1"), ("limit", "1")]).await?.is_empty() {
+        say::aside(
+            "Cinder's backups are listed without their data: see `openstack volume backup list --all-projects`",
+        );
+    }
+
     let mut result = Ok(());
-    for snapshot in find(cluster, api, &api.inventory().await?).await? {
+    for snapshot in lost {
         match snapshot.delete(api).await {
             Ok(()) => cluster.log(&format!("{snapshot} after the restore, and is deleted")).await?,
             Err(error) => result = result.and(Err(error.context(snapshot))),

@@ -99,6 +99,9 @@ impl Probes {
             Some(checks) => return checks,
             None => match self.query_cloud(link).await {
                 Ok(checks) => return checks,
+                Err(e) if matches!(e.downcast_ref(), Some(cloud_client::Error::LoginRefused(401))) => {
+                    Check::error("CLOUD_DOWN", "the cloud refuses the login of the user loligo-steward")
+                }
                 Err(e) => Check::error("CLOUD_DOWN", format!("the cloud's API is down: {e:#}")),
             },
         };

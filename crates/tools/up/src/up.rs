@@ -541,13 +541,15 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
         restored = Some(restore.report(&layout).await?);
     }
 
+    let verdict = restored.as_ref().map_or(Ok(()), up_restore::Summary::ensure_whole);
+
     let conf = other_cluster.unwrap_or_else(|| layout.conf());
     cmdline::env_file::write(&layout.dir, &conf, None)?;
 
     if args.output.json {
         let openrc = cloud.is_some().then(|| layout.dir.join("openrc"));
         let cloud_page = || cloud_client::Openrc::read(openrc.as_ref()?).ok()?.dashboard().ok();
-        return args.output.document(&Summary {
+        args.output.document(&Summary {
             dir: &layout.dir,
             ceph_conf: &conf,
             web_page: page.or_else(cloud_page),
@@ -556,7 +558,8 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
             s3rc: gateway.is_some().then(|| up_s3::rc(&layout)),
             s3_endpoint: gateway,
             restore: restored,
-        });
+        })?;
+        return verdict;
     }
 
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
@@ -578,7 +581,7 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
     if !args.foreground {
         say::line(&format!("  loligo down --dir {}", shell::quote(relative(&layout.dir))))?;
     }
-    Ok(())
+    verdict
 }
 
 fn relative(dir: &Path) -> PathBuf {

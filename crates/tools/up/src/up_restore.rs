@@ -35,9 +35,13 @@ pub struct RestoreArgs {
     #[arg(id = "url", long = "restore-from", value_name = "URL", requires = "key_file")]
     #[arg(conflicts_with_all = ["ceph_conf", "empty", "tls", "hosts", "no_osds", "no_wait"])]
     url: Option<String>,
-    /// The backup of the records that is restored, with all of its run [default: the newest of a whole cloud]
+    /// The backup of the records that is restored, with all of its run [default: the newest of a whole
+    /// cloud, with each item's newest backup]
     #[arg(long, value_name = "ID", requires = "url")]
     backup: Option<String>,
+    /// Let the restored cloud use the volumes that it has in other Ceph clusters. Never for a trial
+    #[arg(long, requires = "url")]
+    use_other_clusters: bool,
     #[command(flatten)]
     access: AccessArgs,
 }
@@ -57,6 +61,9 @@ enum Stage {
 struct State {
     backup: String,
     stage: Stage,
+    /// Newer backups than the records are taken up to this time.
+    #[serde(default)]
+    until: i64,
 }
 
 impl State {
@@ -73,6 +80,7 @@ impl State {
 /// A restore that has passed its checks.
 pub struct Restore {
     backup: CloudBackup,
+    until: i64,
     site: SavedSite,
     report: Report,
     /// A second command would delete the storage that the first one is making.
@@ -86,6 +94,15 @@ pub struct Summary<'a> {
     records_and_pools_agree: bool,
     #[serde(flatten)]
     report: &'a Report,
+}
+
+impl Summary<'_> {
+    /// Fails unless all has come back. The cloud runs in either case.
+    pub fn ensure_whole(&self) -> anyhow::Result<()> {
+        self.report.ensure_whole()?;
+        ensure!(self.records_and_pools_agree, "the restore is incomplete: records and pools disagree");
+        Ok(())
+    }
 }
 
 fn external_network(site: &SavedSite) -> Option<Ipv4Net> {
@@ -131,6 +148,7 @@ impl Restore {
         }
 
         // A newer backup may have come since the first try, and must not be mixed with its data.
+        let begun_until = state.as_ref().map(|state| state.until);
         let begun = state.map(|state| state.backup);
         let backup = CloudBackup::open(url, &args.access, args.backup.as_deref().or(begun.as_deref())).await;
         let backup = match &begun {
@@ -160,11 +178,20 @@ impl Restore {
             );
         }
 
-        Ok(Some(Restore { backup, site, report: Report::new(output), _lock: None }))
+        if let Some(fsid) = site.other_clusters.first().filter(|_| !args.use_other_clusters) {
+            bail!(
+                "this cloud has volumes in the Ceph cluster {fsid}, and the restored one would write to them. If \
+                 the former cloud is gone, add --use-other-clusters"
+            );
+        }
+
+        // Who names a backup wants the state of its time.
+        let until = begun_until.unwrap_or(if args.backup.is_some() { 0 } else { backup.newest_time });
+        Ok(Some(Restore { backup, until, site, report: Report::new(output), _lock: None }))
     }
 
     fn enter(&self, layout: &Layout, stage: Stage) -> anyhow::Result<()> {
-        let state = State { backup: self.backup.id(), stage };
+        let state = State { backup: self.backup.id(), stage, until: self.until };
         write_secret(&layout.restore_state(), &serde_json::to_string_pretty(&state)?)
     }
 
@@ -272,7 +299,7 @@ impl Restore {
             up_fs::wait_active(layout, progress, &mon).await?;
         }
 
-        self.backup.restore_all(&cluster, &self.report).await?;
+        self.backup.restore_all(self.until, &cluster, &self.report).await?;
         monitors::mon_command(&mon, json!({"prefix": "config rm", "who": "global", "name": DEFAULT_PGS}))
             .await?;
 

@@ -69,7 +69,8 @@ fn controls_access(call: &Call) -> bool {
     call.user_id() == Some(&call.bucket().owner) && call.may(call.subject(), "PutBucketAcl", Right::Owner)
 }
 
-fn check_scoped_name(name: &str) -> Result<()> {
+/// Refuses a name that no container may have.
+pub fn check_scoped_name(name: &str) -> Result<()> {
     let message = if name.len() > NAME_BYTES_MAX {
         format!("Container name length of {} longer than {NAME_BYTES_MAX}.", name.len())
     } else if [".", ".."].contains(&name) || name.starts_with(':') || name.contains(char::is_control) {

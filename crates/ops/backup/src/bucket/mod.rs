@@ -4,11 +4,14 @@
 //! in the order of a listing. Its node has the key and the records of the bucket's index. Its content is the
 //! bytes as they are stored, so an encrypted object stays encrypted.
 
+mod large_objects;
 mod rename;
 mod restore;
 mod save;
 
-use crate::{Backup, Files, Repository};
+pub use large_objects::MovedContainers;
+
+use crate::{Backup, Files, LeftOut, Repository};
 use anyhow::Context;
 use backup_core::tree::{Binary, ObjectVersion};
 use backup_core::{CHUNK_BYTES, Id, Node};
@@ -24,13 +27,18 @@ const TOP: &str = "versions";
 const VERSIONS_AT_ONCE: usize = 32;
 
 /// The settings in a backup's manifest.
-#[derive(Serialize, Deserialize, Clone, Debug)]
+#[derive(Serialize, Deserialize, Clone, Debug, Default)]
 pub struct BucketSettings {
     pub bucket: Bucket,
     /// Without its keys and caps.
     pub owner: User,
     /// With the delete markers.
     pub versions: usize,
+    /// How many of them are manifests of Swift. Backups of release 0.5 do not say.
+    #[serde(default)]
+    pub large_objects: Option<usize>,
+    #[serde(default, skip_serializing_if = "LeftOut::is_empty")]
+    pub left_out: LeftOut,
 }
 
 /// A backup of a bucket.

@@ -84,14 +84,13 @@ impl BucketSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use s3_store::records::User;
     use serde_json::json;
 
     fn copy_with(resource: Value) -> Bucket {
         let principal = json!({"AWS": "arn:aws:iam:::user/user"});
         let policy = json!({"Statement": {"Effect": "Deny", "Principal": principal, "Resource": resource}});
         let bucket = Bucket { name: "t/user".into(), policy: Some(policy.to_string()), ..Bucket::default() };
-        BucketSettings { bucket, owner: User::default(), versions: 0 }.for_copy("new").0
+        BucketSettings { bucket, ..BucketSettings::default() }.for_copy("new").0
     }
 
     #[test]
@@ -112,7 +111,7 @@ mod tests {
     fn keys_of_temporary_urls_come_back_only_under_the_former_name() {
         let mut bucket = Bucket { name: "old".into(), ..Bucket::default() };
         bucket.container.temp_url_keys.insert("temp-url-key".into(), "sealed".into());
-        let saved = BucketSettings { bucket, owner: User::default(), versions: 0 };
+        let saved = BucketSettings { bucket, ..BucketSettings::default() };
 
         let key_count = |name: &str| saved.for_copy(name).0.container.temp_url_keys.len();
         assert_eq!(["old", "new"].map(key_count), [1, 0]);
@@ -122,7 +121,7 @@ mod tests {
     fn notifications_come_back_only_under_the_former_name() {
         let mut bucket = Bucket { name: "old".into(), ..Bucket::default() };
         bucket.notifications.push(s3_store::notify::Notification::default());
-        let saved = BucketSettings { bucket, owner: User::default(), versions: 0 };
+        let saved = BucketSettings { bucket, ..BucketSettings::default() };
 
         let count = |name: &str| saved.for_copy(name).0.notifications.len();
         assert_eq!(["old", "new"].map(count), [1, 0]);

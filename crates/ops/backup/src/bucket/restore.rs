@@ -1,11 +1,11 @@
 //! Restoring a bucket. Users see it only when it is whole: see `s3_store`'s staging buckets.
 
-use super::{SavedBucket, SavedVersion, VERSIONS_AT_ONCE, chunks_of_one_object, take_turn};
+use super::{MovedContainers, SavedBucket, SavedVersion, VERSIONS_AT_ONCE, chunks_of_one_object, take_turn};
 use crate::{Progress, Repository};
 use anyhow::Context;
 use backup_core::{BlobKind, Node};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use s3_core::Vault;
+use s3_core::{SavedManifest, Vault};
 use s3_store::records::Bucket;
 use s3_store::{Error, Store, UncommittedContent};
 use std::rc::Rc;
@@ -19,11 +19,29 @@ struct Restorer<'a> {
     chunks: Semaphore,
     /// The bucket gets another name, so the original may still exist.
     is_copy: bool,
+    moved: &'a MovedContainers,
 }
 
 impl Restorer<'_> {
     async fn restore(&self, saved: SavedVersion) -> anyhow::Result<()> {
+        let manifest = self.repository.manifest_of(&saved).await?;
         let SavedVersion { key, mut version, parts, length, content } = saved;
+
+        let containers = manifest.as_ref().map(SavedManifest::containers).unwrap_or_default();
+        let moved_count = containers.iter().filter(|name| self.moved.contains_key(**name)).count();
+        let has_own_segments = moved_count > 0 && moved_count == containers.len();
+        if self.is_copy && !has_own_segments {
+            s3_core::borrow_segments(&mut version);
+        }
+
+        if let Some(mut manifest) = manifest.filter(|_| moved_count > 0) {
+            manifest.follow(self.moved);
+            let written = manifest.write(self.store, self.master, &self.staging, &key, &mut version).await?;
+            if let Some(content) = written {
+                return Ok(self.store.import_version(&self.staging, &key, &version, content).await?);
+            }
+        }
+
         let reads = stream::iter(content).map(|id| self.repository.get_blob(BlobKind::Data, id));
         let mut chunks = reads.buffered(chunks_of_one_object(self.repository));
 
@@ -48,9 +66,6 @@ impl Restorer<'_> {
         if let Some(encryption) = version.attributes.encryption.as_mut().filter(|e| !e.is_customers) {
             encryption.sealed_key = self.master.seal_data_key(&*self.store.io, &encryption.sealed_key);
         }
-        if self.is_copy {
-            s3_core::borrow_segments(&mut version);
-        }
         Ok(self.store.import_version(&self.staging, &key, &version, content).await?)
     }
 }
@@ -64,11 +79,12 @@ impl Repository {
         master: &Vault,
         saved: &SavedBucket,
         settings: &Bucket,
+        moved: &MovedContainers,
     ) -> anyhow::Result<()> {
         let staging = store.staging_bucket(&settings.name, &saved.backup.short()).await?;
         let chunks = Semaphore::new(self.connections());
         let is_copy = settings.name != saved.settings.bucket.name;
-        let restorer = Restorer { repository: self, store, master, staging, chunks, is_copy };
+        let restorer = Restorer { repository: self, store, master, staging, chunks, is_copy, moved };
         let progress = Progress::new(format!("restoring {}", settings.name), saved.settings.versions);
 
         let restore = async |node: Node| {

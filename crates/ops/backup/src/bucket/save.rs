@@ -4,15 +4,16 @@ use super::{
     BucketSettings, SavedBucket, SavedVersion, TOP, VERSIONS_AT_ONCE, chunks_of_one_object, take_turn,
 };
 use crate::packer::Packer;
-use crate::{Files, Progress, Repository};
-use anyhow::{Context, bail};
+use crate::{Files, LeftOut, Progress, Repository};
+use anyhow::Context;
 use backup_core::{BlobKind, Id, Node};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use s3_core::Vault;
+use rados::Errno;
+use s3_core::{Vault, is_manifest};
 use s3_store::records::{Bucket, User};
 use s3_store::{Blob, Content, Entry, Error, Object, Part, Query, Reader, Store, Version};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -64,6 +65,7 @@ struct Saver<'a> {
     packer: Packer<'a>,
     chunks: Semaphore,
     bytes_read: Cell<u64>,
+    left_out: RefCell<LeftOut>,
 }
 
 impl Saver<'_> {
@@ -129,7 +131,7 @@ impl Saver<'_> {
         })
     }
 
-    /// `None` if the version was deleted after it was listed.
+    /// `None` if the version was deleted after it was listed, or is left out.
     async fn save(
         &self,
         key: &str,
@@ -141,14 +143,26 @@ impl Saver<'_> {
             return Ok(Some(SavedVersion { version: self.unsealed(listed.clone()).await?, ..earlier }));
         }
 
+        let mut why = "its data is missing, or it is replaced faster than it can be read".to_owned();
         for _ in 0..ATTEMPTS {
-            match self.read(key, listed).await {
-                Err(error) if error.downcast_ref() == Some(&Error::NoSuchVersion) => return Ok(None),
-                Err(error) if error.downcast_ref() == Some(&Error::DataGone) => {}
-                saved => return saved.map(Some),
+            let error = match self.read(key, listed).await {
+                Ok(saved) => return Ok(Some(saved)),
+                Err(error) => error,
+            };
+
+            match error.downcast_ref::<Error>() {
+                Some(Error::NoSuchVersion) => return Ok(None),
+                Some(Error::DataGone) => {}
+                Some(damage @ (Error::Damaged(_) | Error::Rados(Errno::EIO))) => {
+                    why = damage.to_string();
+                    break;
+                }
+                _ => return Err(error),
             }
         }
-        bail!("its data is missing, or it is replaced faster than it can be read: see `loligo s3 check`")
+
+        let why = format!("{why}: see `loligo s3 check`");
+        self.left_out.borrow_mut().add_unreadable(&format!("the object {key:?}"), why).map(|()| None)
     }
 }
 
@@ -159,6 +173,7 @@ struct Pages {
     open: Vec<Node>,
     open_blobs: usize,
     versions: usize,
+    large_objects: usize,
     bytes: u64,
 }
 
@@ -166,6 +181,7 @@ impl Pages {
     async fn push(&mut self, packer: &Packer<'_>, saved: SavedVersion) -> anyhow::Result<()> {
         let ends_page = saved.version.id.is_multiple_of(PAGE_VERSIONS);
         self.versions += 1;
+        self.large_objects += usize::from(is_manifest(&saved.version));
         self.bytes += saved.length;
         self.open_blobs += saved.content.len();
         self.open.push(saved.into_node(self.open.len()));
@@ -186,14 +202,14 @@ impl Pages {
 
 impl Repository {
     /// Stores a bucket's settings, versions and delete markers. Those that an earlier backup of it has are
-    /// not read. Gives the backup's files, and the bytes that it read.
+    /// not read. Gives the backup's files, the bytes that it read, and what it has left out.
     pub async fn save_bucket(
         &self,
         store: &Store,
         master: &Vault,
         bucket: &Rc<Bucket>,
         earlier: Option<SavedBucket>,
-    ) -> anyhow::Result<(Files, u64)> {
+    ) -> anyhow::Result<(Files, u64, LeftOut)> {
         let earlier_pages = match earlier {
             Some(earlier) => self.entries(&earlier.top).await.unwrap_or_default(),
             None => Vec::new(),
@@ -209,6 +225,7 @@ impl Repository {
             packer: Packer::new(self),
             chunks,
             bytes_read: Cell::new(0),
+            left_out: RefCell::default(),
         };
         let expected = store.usage(bucket).await?.objects;
         let progress = Progress::new(format!("saving {}", bucket.name), expected as usize);
@@ -251,11 +268,19 @@ impl Repository {
         let owner = User::clone(&*store.user(&bucket.owner).await?);
         let owner = User { keys: BTreeMap::new(), caps: BTreeMap::new(), ..owner };
 
+        let left_out = saver.left_out.take();
+        let settings = BucketSettings {
+            bucket,
+            owner,
+            versions: pages.versions,
+            large_objects: Some(pages.large_objects),
+            left_out: left_out.clone(),
+        };
+
         let mut files = Files::default();
-        files.manifest.settings =
-            serde_json::to_value(BucketSettings { bucket, owner, versions: pages.versions })?;
+        files.manifest.settings = serde_json::to_value(settings)?;
         files.nodes.insert(TOP.to_owned(), Node { size: pages.bytes, ..Node::dir(TOP, tree) });
-        Ok((files, saver.bytes_read.get()))
+        Ok((files, saver.bytes_read.get(), left_out))
     }
 }
 

@@ -11,19 +11,15 @@ mod survey;
 
 pub use restore::Destination;
 
-use crate::{Backup, Files, Repository};
+use crate::{Backup, Files, LeftOut, Repository};
 use anyhow::Context;
-use backup_core::sparse::NoRoom;
 use backup_core::{Id, Node};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// The backup's folder with the files.
 const TOP: &str = "files";
 /// Entries of a folder that are worked on at a time.
 const ENTRIES_AT_ONCE: usize = 32;
-/// Of the entries that are left out, a manifest and a message name so many. The log names all.
-const NAMED_MAX: usize = 3;
 
 /// What it takes to make the file system anew.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -32,38 +28,6 @@ pub struct FileSystemSettings {
     /// The default one first.
     pub data_pools: Vec<String>,
     pub max_file_size: u64,
-}
-
-/// The files and folders for which a backup had no room.
-#[derive(Serialize, Deserialize, Clone, Debug, Default)]
-pub struct LeftOut {
-    count: usize,
-    /// The paths of the first ones, each with the reason.
-    first: Vec<String>,
-}
-
-impl LeftOut {
-    pub fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
-    fn add(&mut self, path: &str, why: NoRoom) {
-        tracing::warn!("{path} is left out, since {why}");
-        self.count += 1;
-        if self.first.len() < NAMED_MAX {
-            self.first.push(format!("{path} ({why})"));
-        }
-    }
-}
-
-impl fmt::Display for LeftOut {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the backup is without {}", self.first.join(", "))?;
-        match self.count.saturating_sub(self.first.len()) {
-            0 => Ok(()),
-            more => write!(f, ", and {more} more"),
-        }
-    }
 }
 
 /// The settings in a backup's manifest.

@@ -19,9 +19,8 @@ use fs_client::{Client, Cursor, Mount, NewFile, Node as Inode, WhenFull};
 use fs_types::{Caps, Mode};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use rados::Errno;
-use runtime::say;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use tokio::sync::{OnceCell, Semaphore};
 
@@ -111,8 +110,8 @@ struct Restorer<'a, M> {
     linked: RefCell<BTreeMap<u64, Rc<OnceCell<Inode>>>>,
     /// They are marked last, since no hard link can be made across their borders.
     subvolumes: RefCell<Vec<(String, Inode)>>,
-    /// The xattrs that the file system has refused, with their values. Each is reported once.
-    refused: RefCell<BTreeSet<String>>,
+    /// The xattrs that the file system has refused, as `NAME=VALUE`, each with its first path.
+    refused: RefCell<BTreeMap<String, String>>,
     progress: Progress,
 }
 
@@ -125,11 +124,7 @@ impl<M: Mount> Restorer<'_, M> {
         match self.fs.setxattr_bytes(inode, name, value).await {
             Err(Errno::EINVAL) if is_virtual(xattr) => {
                 let setting = format!("{}={}", xattr.name().escape_ascii(), xattr.value().escape_ascii());
-                if self.refused.borrow_mut().insert(setting.clone()) {
-                    say::aside(&format!(
-                        "the file system refuses {setting}: {path} and its like are without it"
-                    ));
-                }
+                self.refused.borrow_mut().entry(setting).or_insert_with(|| path.to_owned());
                 Ok(())
             }
             set => set.with_context(|| format!("cannot set {}", xattr.name().escape_ascii())),
@@ -366,12 +361,14 @@ impl<M: Mount> Restorer<'_, M> {
 
 impl Repository {
     /// Restores a folder. After an error or a kill, the same call goes on where this one has ended.
+    ///
+    /// Returns each layout or quota that the file system has refused, with the first path that lacks it.
     pub async fn restore_folder<M: Mount>(
         &self,
         fs: &Client<M>,
         saved: &SavedFolder,
         to: &Destination,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<BTreeMap<String, String>> {
         let restorer = Restorer {
             repository: self,
             fs,
@@ -381,6 +378,24 @@ impl Repository {
             refused: RefCell::default(),
             progress: Progress::new(format!("restoring {}/", to.path), saved.entries),
         };
-        restorer.restore(&saved.top, to).await
+        restorer.restore(&saved.top, to).await?;
+        Ok(restorer.refused.take())
+    }
+
+    /// The names at the top of a saved folder that a file system's root lacks.
+    pub async fn missing_in_root<M: Mount>(
+        &self,
+        fs: &Client<M>,
+        saved: &SavedFolder,
+    ) -> anyhow::Result<Vec<String>> {
+        let root = fs.resolve("/").await?;
+
+        let mut missing = Vec::new();
+        for node in self.entries(&saved.top).await? {
+            if find(fs, &root, &node.raw_name().unwrap_or_default()).await?.is_none() {
+                missing.push(node.name);
+            }
+        }
+        Ok(missing)
     }
 }

@@ -2,9 +2,9 @@
 
 use super::nodes::{SUBVOLUME, node_of};
 use super::survey::{self, Objects, Survey, settled};
-use super::{Described, ENTRIES_AT_ONCE, FileSystemSettings, LeftOut, SavedFolder, TOP};
+use super::{Described, ENTRIES_AT_ONCE, FileSystemSettings, SavedFolder, TOP};
 use crate::packer::{Packer, SMALL_BYTES};
-use crate::{Files, Progress, Repository};
+use crate::{Files, LeftOut, Progress, Repository};
 use anyhow::{Context, bail, ensure};
 use backup_core::chunks::{ZEROS, length as chunk_length};
 use backup_core::sparse::{self, Content, HOLE, HOLE_BYTES, Usage};
@@ -24,6 +24,18 @@ use tokio::sync::{OnceCell, Semaphore};
 /// A survey walks the whole snapshot and lists its pools. So it begins only after so many reads have found
 /// nothing, and one more for each of the snapshot's entries.
 const EMPTY_READS: usize = 4096;
+
+/// The OSDs do not give one file's data, while others may be whole.
+#[derive(Debug)]
+struct Unreadable(Errno);
+
+impl std::fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "it cannot be read: {}", self.0)
+    }
+}
+
+impl std::error::Error for Unreadable {}
 
 /// A folder whose entries are still to be saved.
 struct Folder {
@@ -86,7 +98,10 @@ impl<M: Mount> Saver<'_, M> {
                 continue;
             }
 
-            let (covered, stored) = self.fs.read_extent(file, start + offset, length - offset).await?;
+            let (covered, stored) = match self.fs.read_extent(file, start + offset, length - offset).await {
+                Err(errno @ (Errno::EIO | Errno::EPERM | Errno::EOPNOTSUPP)) => bail!(Unreadable(errno)),
+                read => read?,
+            };
             if stored.is_empty() {
                 self.empty_reads_left.set(self.empty_reads_left.get().saturating_sub(1));
             } else {
@@ -117,11 +132,20 @@ impl<M: Mount> Saver<'_, M> {
             self.save_chunk(file, number, objects).await.map(|id| (number, id))
         };
 
+        // The backup may go on after an error, so the chunks under way must end: one of them may be storing
+        // a pack with the blobs of other files.
+        let failure = RefCell::new(None);
+        let numbers = numbers.take_while(|_| failure.borrow().is_none());
         let mut saved = stream::iter(numbers).map(save).buffered(self.repository.connections());
-        while let Some((number, id)) = saved.try_next().await? {
-            content.push(number, id);
+        while let Some(result) = saved.next().await {
+            match result {
+                Ok((number, id)) => content.push(number, id),
+                // A failure of the store ends the backup, so it goes before one of the file.
+                Err(error) if error.is::<Unreadable>() => _ = failure.borrow_mut().get_or_insert(error),
+                Err(error) => return Err(error),
+            }
         }
-        Ok(())
+        failure.take().map_or(Ok(()), Err)
     }
 
     /// Asks for each object, until the backup has met so many holes that a survey is cheaper.
@@ -237,14 +261,20 @@ impl<M: Mount> Saver<'_, M> {
         let save = |(name, listed): (Bytes, Inode)| {
             let earlier = earlier.remove(&name[..]);
             async move {
-                let saved = self.save_entry(folder, &name, listed, earlier).await;
-                saved.with_context(|| format!("{}/{}", folder.path, name.escape_ascii()))
+                let path = || format!("{}/{}", folder.path, name.escape_ascii());
+                match self.save_entry(folder, &name, listed, earlier).await {
+                    Err(error) if error.is::<Unreadable>() => {
+                        self.left_out.borrow_mut().add_unreadable(&path(), error).map(|()| None)
+                    }
+                    saved => saved.map(Some).with_context(path),
+                }
             }
         };
 
         let mut saved = stream::iter(listing).map(save).buffered(ENTRIES_AT_ONCE);
-        while let Some((node, subfolder)) = saved.try_next().await? {
+        while let Some(entry) = saved.try_next().await? {
             self.progress.step();
+            let Some((node, subfolder)) = entry else { continue };
             if let Err(why) = sparse::check_size(node.size).and_then(|()| frame.usage.admit(&node)) {
                 self.left_out.borrow_mut().add(&format!("{}/{}", folder.path, node.name), why);
                 continue;
@@ -326,7 +356,7 @@ async fn remove_snapshot<M: Mount>(fs: &Client<M>, folder: &Inode, name: &[u8]) 
 
 impl Repository {
     /// Stores a folder as it is now. With an earlier backup of it, only the files that have changed are read.
-    /// Gives the backup's files, the bytes that it read, and what it had no room for.
+    /// Gives the backup's files, the bytes that it read, and what it has left out.
     ///
     /// It takes a snapshot whose name begins with `snapshot_prefix`, and removes it again.
     pub async fn save_folder<M: Mount>(

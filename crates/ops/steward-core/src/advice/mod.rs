@@ -47,7 +47,9 @@ fn host(problem: &Problem) -> Option<&str> {
 /// The daemon, schedule or other thing that a problem is about, as commands name it.
 fn name(Problem { code, subject, text, .. }: &Problem) -> Option<&str> {
     match code.as_str() {
-        "BACKUP_FAILED" | "SNAPSHOT_FAILED" => Some(text.split_once(" failed at ")?.0),
+        "BACKUP_FAILED" | "BACKUP_INCOMPLETE" | "SNAPSHOT_FAILED" | "DRILL_FAILED" => {
+            Some(text.split_once(" failed at ")?.0)
+        }
         "VERIFY_OVERDUE" => Some(text.rsplit_once(" schedule ")?.1.split_once(' ')?.0),
         "MON_DOWN" | "STEWARD_STANDBY_DOWN" | "RBD_MIRROR_DOWN" => Some(subject.split_once('.')?.1),
         "GATEWAY_DOWN" => Some(subject.split_once('@')?.1),

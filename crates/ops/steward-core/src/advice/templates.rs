@@ -196,6 +196,22 @@ pub fn for_check(code: &str) -> &'static str {
             "The steward's log has each item's error. Remove the cause, and run the schedule again: `loligo \
              schedule run NAME`."
         }
+        "BACKUP_INCOMPLETE" => {
+            "All else is saved. Repair or delete what is named, or save it in another way. Then run the schedule \
+             again: `loligo schedule run NAME`."
+        }
+        "RESTORE_INCOMPLETE" => {
+            "Remove the causes, and repeat `loligo backup restore-all`. To do without what is named: `ceph \
+             config-key rm steward/incomplete-restore`."
+        }
+        "DRILL_FAILED" => {
+            "A server may not come back from its newest backup. Restore that as a new server, and look at its \
+             console. Then run the drill again: `loligo schedule run NAME`."
+        }
+        "STEWARD_SETTINGS_LOST" => {
+            "No backup runs, and no alert is sent. Bring the schedules and alert targets back, as the manual's \
+             page on recovery says. If there were none: `ceph config-key rm steward/rebuilt`."
+        }
         "SCHEDULE_EMPTY" => {
             "Nothing is saved. Correct what the schedule selects, or tag the servers. Then run it again: `loligo \
              schedule run NAME`."

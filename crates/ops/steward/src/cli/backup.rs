@@ -1,12 +1,13 @@
 //! `loligo backup`.
 
+use super::cloud_backup::Everything;
 use super::stores::LimitArgs;
 use super::{print_outcome, read_optional, table};
 use crate::jobs::backups::is_whole_cloud;
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
 use crate::restore::new::NewOptions;
-use crate::restore::{Report, Restorer, undo, whole_cloud, whole_run};
+use crate::restore::{Report, Restorer, undo, whole_cloud};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
@@ -78,7 +79,7 @@ enum Command {
     /// Make backups now, from this machine; they stay until they are forgotten
     Create {
         /// cloud, storage, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
-        /// fs:NAME:/PATH or bucket:NAME
+        /// fs:NAME:/PATH or bucket:NAME. Names work in place of ids
         #[arg(required = true)]
         select: Vec<Selector>,
         #[command(flatten)]
@@ -368,7 +369,7 @@ async fn create(
 ) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     let when = "daily".parse()?;
-    let schedule = Schedule {
+    let mut schedule = Schedule {
         job: Job::Backup,
         when,
         timezone: None,
@@ -382,13 +383,13 @@ async fn create(
     let is_plain =
         schedule.select.iter().all(|selector| matches!(selector, Selector::Pool(_) | Selector::Rbd(..)));
     let cloud = if is_plain { None } else { cluster.settings().await?.0.cloud };
+    super::selectors::resolve_names(cloud.as_ref(), &mut schedule.select).await?;
     let stores = [(MANUAL.into(), store)].into();
 
     let schedules = [(MANUAL.into(), schedule)].into();
     let settings = Settings { stores, schedules, cloud, ..Settings::default() };
-    let outcome = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() }
-        .execute(&cluster)
-        .await?;
+    let run = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() };
+    let outcome = cluster.noting_full_pools(Box::pin(run.execute(&cluster))).await?;
     print_outcome(&outcome, output)
 }
 
@@ -497,32 +498,7 @@ async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) 
             _ => restorer.in_place(&backup, &args.disk).await,
         }
     };
-    report.finish(args.dry_run, repository.reading(work).await)
-}
-
-/// Gives the backup of the records.
-pub(super) async fn restore_all(
-    repository: &Repository,
-    cluster: &ClusterArgs,
-    backup: Option<&str>,
-    is_dry_run: bool,
-    deployed: DeployedEntries,
-    report: &Report,
-) -> anyhow::Result<Backup> {
-    let all = repository.backups().await?;
-    let cluster = cluster.connect().await?;
-    let named = match backup {
-        Some(digits) => Some(find(repository, &all, digits).await?),
-        None => None,
-    };
-    let records = whole_run(&all, named.as_ref())?;
-    if is_dry_run {
-        repository.list_all_packs();
-    }
-
-    let restorer = Restorer { repository, cluster: &cluster, is_dry_run, report };
-    repository.reading(restorer.whole(&all, records, deployed)).await?;
-    Ok(records.clone())
+    report.finish(args.dry_run, cluster.noting_full_pools(Box::pin(repository.reading(work))).await)
 }
 
 async fn check(cluster: &ClusterArgs, mends: bool, output: Output) -> anyhow::Result<()> {
@@ -588,9 +564,8 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
         Command::RestoreAll { backup, dry_run, output } => {
             let repository = open().await?;
             let report = Report::new(output);
-            let deployed = DeployedEntries::Restore;
-            let records =
-                restore_all(&repository, &cluster, backup.as_deref(), dry_run, deployed, &report).await;
+            let wanted = Everything::of(backup.as_deref(), DeployedEntries::Restore);
+            let records = wanted.restore(&repository, &cluster, dry_run, &report).await;
 
             let state = if dry_run { "nothing was changed" } else { "the disks are restored" };
             let result = records.and_then(|records| {

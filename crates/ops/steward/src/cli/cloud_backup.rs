@@ -1,8 +1,9 @@
-//! [`CloudBackup`]: the backup of a whole cloud, for `loligo up --restore-from`.
+//! [`CloudBackup`]: the backup of a whole cloud, for `loligo up --restore-from`. [`Everything`]: what that
+//! command, `deploy apply` and `loligo backup restore-all` restore.
 
-use super::backup::{AccessArgs, find_whole_cloud, open, restore_all};
+use super::backup::{AccessArgs, find, find_whole_cloud, open};
 use crate::jobs::records::{CLOUD_FILE, KEYRING_FILE, S3_FILE};
-use crate::restore::{Report, Restorer};
+use crate::restore::{Report, Restorer, whole_run};
 use crate::{Cluster, ClusterArgs};
 use anyhow::Context;
 use backup::{Backup, Repository};
@@ -13,6 +14,43 @@ use runtime::say;
 use std::collections::BTreeSet;
 use std::fmt;
 use steward_core::restorable::{self, DeployedEntries};
+
+pub(super) struct Everything<'a> {
+    /// The first digits of the records' backup. Without them it is the newest.
+    pub records: Option<&'a str>,
+    /// Backups that are newer than the records are taken up to this time.
+    pub until: i64,
+    pub deployed: DeployedEntries,
+}
+
+impl<'a> Everything<'a> {
+    /// Who names a backup wants the state of its time.
+    pub fn of(named: Option<&'a str>, deployed: DeployedEntries) -> Everything<'a> {
+        Everything { records: named, until: if named.is_some() { i64::MIN } else { i64::MAX }, deployed }
+    }
+
+    /// Returns the backup of the records.
+    pub async fn restore(
+        &self,
+        repository: &Repository,
+        cluster: &ClusterArgs,
+        is_dry_run: bool,
+        report: &Report,
+    ) -> anyhow::Result<Backup> {
+        let all = repository.backups().await?;
+        let cluster = cluster.connect().await?;
+        let named = match self.records {
+            Some(digits) => Some(find(repository, &all, digits).await?),
+            None => None,
+        };
+        let records = whole_run(&all, named.as_ref())?;
+
+        let restorer = Restorer { repository, cluster: &cluster, is_dry_run, report };
+        let restore = repository.reading(restorer.whole(&all, records, self.until, self.deployed));
+        cluster.noting_full_pools(Box::pin(restore)).await?;
+        Ok(records.clone())
+    }
+}
 
 /// The records of one run, in a store that is open.
 pub struct CloudBackup {
@@ -25,6 +63,8 @@ pub struct CloudBackup {
     pub has_s3: bool,
     /// How many the run has saved.
     pub file_systems: usize,
+    /// The time of the store's newest backup.
+    pub newest_time: i64,
 }
 
 impl fmt::Display for CloudBackup {
@@ -44,6 +84,8 @@ impl CloudBackup {
             let store = access.settings(url)?;
             let repository = open(&store).await?;
             let records = find_whole_cloud(&repository, digits).await?;
+
+            let newest_time = repository.backups().await?.last().map_or(0, Backup::time);
 
             let read = async {
                 let files = repository.files(&records).await?;
@@ -68,6 +110,7 @@ impl CloudBackup {
                 cloud_records,
                 has_s3: files.nodes.contains_key(S3_FILE),
                 file_systems: file_systems.len(),
+                newest_time,
             })
         }
         .boxed_local()
@@ -93,15 +136,17 @@ impl CloudBackup {
         .boxed_local()
     }
 
-    /// Does what `loligo backup restore-all` does.
+    /// Does what `loligo backup restore-all` does. It takes newer backups than the records up to `until`.
     pub fn restore_all<'a>(
         &'a self,
+        until: i64,
         cluster: &'a ClusterArgs,
         report: &'a Report,
     ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
         async move {
-            let deployed = DeployedEntries::Restore;
-            restore_all(&self.repository, cluster, Some(&self.id()), false, deployed, report).await.map(drop)
+            let id = self.id();
+            let wanted = Everything { records: Some(&id), until, deployed: DeployedEntries::Restore };
+            wanted.restore(&self.repository, cluster, false, report).await.map(drop)
         }
         .boxed_local()
     }

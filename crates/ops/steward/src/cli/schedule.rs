@@ -36,7 +36,7 @@ enum Command {
     Add {
         /// The schedule's name
         name: String,
-        /// What it does: backup, snapshot, verify or prune
+        /// What it does: backup, snapshot, drill, verify or prune
         #[arg(value_parser = job)]
         job: Job,
         /// What it saves: cloud, storage, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL,
@@ -93,6 +93,7 @@ async fn list(cluster: &Cluster, output: Output) -> anyhow::Result<()> {
             let verdict = match end.is_ok {
                 true if end.is_empty(schedule.job) => "EMPTY",
                 true => "ok",
+                false if end.is_incomplete => "INCOMPLETE",
                 false => "FAILED",
             };
             format!("{} {verdict}: {}", timestamp(*at), end.summary)
@@ -209,7 +210,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     match command {
         Command::Add { name, job, select, when, timezone, store, keep } => {
             let mut schedule = Schedule { job, when, timezone, store, select, keep };
-            let (settings, _) = cluster.settings().await?;
+            let (mut settings, _) = cluster.settings().await?;
             ensure!(name != MANUAL, "{MANUAL} names the backups of `loligo backup create`");
             if let Some(store) = schedule.store.as_ref().filter(|store| !settings.stores.contains_key(*store))
             {
@@ -219,6 +220,14 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             jobs::zone(&schedule)?;
             selectors::resolve(&cluster, settings.cloud.as_ref(), &mut schedule.select).await?;
             cluster.set(&name, &schedule).await?;
+
+            if job == Job::Snapshot {
+                settings.schedules.insert(name.clone(), schedule);
+                let run = Run { name, at: 0, settings, dir: crate::PACKAGE_FOLDER.into() };
+                for failure in jobs::foreseen_failures(&run, &cluster).await.unwrap_or_default() {
+                    say::aside(&format!("warning: {failure}"));
+                }
+            }
             warn_without_steward(&cluster).await
         }
         Command::List(output) => list(&cluster, output).await,

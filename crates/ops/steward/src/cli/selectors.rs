@@ -25,10 +25,7 @@ fn find<'a>(
         // A tenant can name a server after another's id.
         _ if ids.contains(&wanted) => Ok(wanted.to_owned()),
         [] => bail!("the cloud has no {kind} with the id or name {wanted:?}"),
-        [id] => {
-            say::aside(&format!("{kind}:{wanted} is stored as {kind}:{id}"));
-            Ok(id.to_owned())
-        }
+        [id] => Ok(id.to_owned()),
         _ => bail!("{} {kind}s are named {wanted:?}: choose one of the ids {}", ids.len(), ids.join(", ")),
     }
 }
@@ -78,6 +75,22 @@ async fn check_images(cluster: &Cluster, selector: &Selector) -> anyhow::Result<
     }
 }
 
+/// Replaces only the names among the selectors of a single run. That run itself reports what is missing.
+pub(crate) async fn resolve_names(
+    link: Option<&CloudLink>,
+    selectors: &mut [Selector],
+) -> anyhow::Result<()> {
+    if selectors.iter().all(is_resolved) {
+        return Ok(());
+    }
+
+    let catalog = Catalog::read(link).await?;
+    selectors
+        .iter_mut()
+        .filter(|selector| !is_resolved(selector))
+        .try_for_each(|selector| catalog.resolve(selector))
+}
+
 /// Replaces the names of servers, volumes and projects by their ids. A schedule then survives a renaming, and
 /// no other tenant can take a name over.
 pub(crate) async fn resolve(
@@ -96,7 +109,14 @@ pub(crate) async fn resolve(
     }
 
     match Catalog::read(link).await {
-        Ok(catalog) => selectors.iter_mut().try_for_each(|selector| catalog.resolve(selector)),
+        Ok(catalog) => selectors.iter_mut().try_for_each(|selector| {
+            let given = selector.clone();
+            catalog.resolve(selector)?;
+            if *selector != given {
+                say::aside(&format!("{given} is stored as {selector}"));
+            }
+            Ok(())
+        }),
         Err(e) if selectors.iter().all(is_resolved) => {
             say::aside(&format!("warning: what the schedule selects is not checked: {e:#}"));
             Ok(())

@@ -1,5 +1,6 @@
 //! `loligo steward`: the daemon, and what `deploy` does for it.
 
+use super::cloud_backup::Everything;
 use super::{backup, read_text, stores};
 use crate::jobs::records::CLOUD_FILE;
 use crate::{ClusterArgs, Report, daemon, jobs};
@@ -148,17 +149,9 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             let backup = backup.as_deref();
             let Some(records) = records else {
                 let id = backup::find_whole_cloud(&repository, backup).await?.id.to_string();
-                let deployed = DeployedEntries::Leave;
-                return backup::restore_all(
-                    &repository,
-                    &cluster,
-                    Some(&id),
-                    false,
-                    deployed,
-                    &Report::default(),
-                )
-                .await
-                .map(drop);
+                let wanted =
+                    Everything { records: Some(&id), ..Everything::of(backup, DeployedEntries::Leave) };
+                return wanted.restore(&repository, &cluster, false, &Report::default()).await.map(drop);
             };
 
             backup::dump(

@@ -147,14 +147,14 @@ impl<'a> Saver<'a> {
     /// `last` is the newest earlier backup of the records.
     async fn save_records(&self, last: Option<&Backup>) -> anyhow::Result<()> {
         let mut files = Files::default();
-        files.manifest.items =
-            self.selection.items.keys().chain(self.selection.trees.items()).cloned().collect();
+        files.manifest.items = self.selection.all_items();
         let mut fetched = records::fetch(self.cluster, self.run.settings.cloud.as_ref()).await?;
 
         // These need OSDs, which may be failing in the last run before a disaster. A restore begins with
         // that run's records, so they take over what they cannot read.
         let in_pools = [
             (records::NFS_FILE, "the NFS exports", records::of_nfs(self.cluster).await),
+            (records::ISCSI_FILE, "the iSCSI exports", records::of_iscsi(self.cluster).await),
             (records::S3_FILE, "S3's users", records::of_s3(self.cluster).await),
         ];
         let mut result = Ok(());
@@ -226,7 +226,7 @@ impl<'a> Saver<'a> {
     ) -> anyhow::Result<()> {
         ensure!(has_local_disk(resource), "it is in another cluster");
         for disk in resource.disks.iter().filter(|disk| disk.cluster.is_some()) {
-            summary.notes.push(format!("{item} is without {}, which is in another cluster", disk.device));
+            summary.leave_out(format!("{item} is without {}, which is in another cluster", disk.device));
         }
 
         // If the last backup cannot be read, this one only takes longer.
@@ -238,6 +238,7 @@ impl<'a> Saver<'a> {
             return self.save_disks(item, resource, IMAGE_SNAPSHOT, &earlier).await;
         }
 
+        self.cluster.check_room_for_snapshot(local_disks(resource).map(|disk| disk.pool.as_str()))?;
         let rados = &self.cluster.rados;
         let prefix = snapshot_prefix(self.repository, &self.run.name);
         let snapshot = format!("{prefix}{}.{:04x}", self.run.at, runtime::System::random_u64() as u16);
@@ -289,7 +290,7 @@ impl<'a> Saver<'a> {
         let save_item = async |(item, resource): (&'a Item, &'a Resource)| {
             let mut part = RunSummary::default();
             if !has_local_disk(resource) && !is_named(&self.run.schedule().select, item) {
-                part.notes.push(format!("{item} is left out, since it is in another cluster"));
+                part.leave_out(format!("{item} is left out, since it is in another cluster"));
                 return (item, (part, Ok(())));
             }
 
@@ -424,7 +425,8 @@ async fn save_and_expire(
 
     saver.save_items(&newest, summary).await;
     let read_of_trees = selection.trees.save(run, cluster, repository, &newest, summary).await;
-    let bytes_read = saver.read.get() + read_of_trees;
+    let read_of_templates = selection.save_templates(run, cluster, repository, &newest, summary).await;
+    let bytes_read = saver.read.get() + read_of_trees + read_of_templates;
 
     // A run that has saved nothing deletes nothing.
     if summary.made == 0 {
@@ -444,6 +446,7 @@ async fn save_and_expire(
     let is_selected = |item: &Item| {
         selection.items.contains_key(item)
             || selection.unsettled.contains(item)
+            || selection.templates.contains_key(item)
             || selection.trees.may_contain(item)
             || (saves_records && item.kind == Kind::Records)
     };

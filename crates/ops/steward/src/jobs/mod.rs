@@ -5,11 +5,14 @@ pub mod backups;
 pub mod records;
 mod rollbacks;
 mod run;
-mod selection;
+pub mod selection;
+mod snapshot_limits;
 mod snapshots;
+pub mod templates;
 mod trees;
 
 pub use run::{Run, RunSummary, store, zone};
+pub use snapshots::foreseen_failures;
 
 use crate::cluster::{Cluster, ClusterArgs};
 use backup::maintenance::Extension;
@@ -31,7 +34,7 @@ impl Running {
             let cluster = cluster_args.connect().await?;
             let is_shown = cluster.level().await.is_ok_and(|level| level >= StorageLevel::V4.number());
             let status = if is_shown { shown } else { WaitStatus::default() };
-            status.watch(Box::pin(run.execute(&cluster))).await
+            status.watch(cluster.noting_full_pools(Box::pin(run.execute(&cluster)))).await
         };
         let work = async move || {
             let result = tokio::select! {
@@ -170,6 +173,7 @@ impl Run {
                 }
                 outcome
             }
+            Job::Drill => Box::pin(crate::drill::run(self, cluster)).await?.drill_outcome(),
             Job::Prune => prune(&self.repository().await?).await?,
         })
     }

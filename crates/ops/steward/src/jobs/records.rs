@@ -1,4 +1,4 @@
-//! The records of monitors, cloud, NFS and S3, as files of a backup.
+//! The records of monitors, cloud, NFS, iSCSI and S3, as files of a backup.
 
 use crate::{Cluster, cloud};
 use anyhow::Context;
@@ -16,6 +16,8 @@ pub const CLOUD_FILE: &str = "cloud.backup";
 pub const S3_FILE: &str = "s3.json";
 /// The NFS clusters and their exports, if there are any.
 pub const NFS_FILE: &str = "nfs.json";
+/// The operator's iSCSI exports, if there are any.
+pub const ISCSI_FILE: &str = "iscsi.json";
 pub const CONFIG_KEY_FILE: &str = "config-key.json";
 pub const KEYRING_FILE: &str = "keyring";
 /// Each file with its command. A JSON file has the command's JSON.
@@ -48,6 +50,14 @@ pub async fn of_nfs(cluster: &Cluster) -> anyhow::Result<Option<Bytes>> {
     let read = tokio::time::timeout(OSD_TIMEOUT, nfs_core::saved::read(&cluster.rados)).await;
     let clusters = read.context("the pool .nfs does not answer")?.map_err(|(_, why)| anyhow::anyhow!(why))?;
     Ok(if clusters.is_empty() { None } else { Some(serde_json::to_vec_pretty(&clusters)?.into()) })
+}
+
+/// The same for [`ISCSI_FILE`].
+pub async fn of_iscsi(cluster: &Cluster) -> anyhow::Result<Option<Bytes>> {
+    let read = backup::iscsi::read(&cluster.rados, |image| crate::check::owner_id(image).is_some());
+    let exports =
+        tokio::time::timeout(OSD_TIMEOUT, read).await.context("the pool iscsi does not answer")??;
+    Ok(if exports.is_empty() { None } else { Some(serde_json::to_vec_pretty(&exports)?.into()) })
 }
 
 /// The name and bytes of each other file.

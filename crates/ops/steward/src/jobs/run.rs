@@ -1,5 +1,6 @@
 //! [`Run`]: one run of a schedule. [`RunSummary`]: what it has done.
 
+use crate::cloud;
 use anyhow::{Context, bail};
 use backup::{Limits, Repository, S3Access, Store};
 use schedule::TimeZone;
@@ -53,12 +54,19 @@ pub struct RunSummary {
     /// What the operator should know of a run that worked.
     pub notes: Vec<String>,
     failures: Vec<String>,
+    omissions: Vec<String>,
 }
 
 impl RunSummary {
     pub fn fail(&mut self, item: impl std::fmt::Display, error: &anyhow::Error) {
         tracing::warn!("{item}: {error:#}");
-        self.failures.push(format!("{item}: {error:#}"));
+        self.failures.push(format!("{item}: {}", cloud::describe(error)));
+    }
+
+    /// Names what is selected, and what no run can save as it is now. The run is not ok then.
+    pub fn leave_out(&mut self, sentence: String) {
+        tracing::warn!("{sentence}");
+        self.omissions.push(sentence);
     }
 
     /// Takes in the summary of a part of the run.
@@ -67,6 +75,7 @@ impl RunSummary {
         self.removed += part.removed;
         self.notes.extend(part.notes);
         self.failures.extend(part.failures);
+        self.omissions.extend(part.omissions);
     }
 
     pub fn has_failed(&self) -> bool {
@@ -74,20 +83,31 @@ impl RunSummary {
     }
 
     pub(super) fn outcome(self, noun: &str, transfer: &str) -> Outcome {
-        let RunSummary { made, removed, notes, failures } = self;
-        let is_ok = failures.is_empty();
-        let count = failures.len() + notes.len();
-        let mut parts: Vec<String> = failures.into_iter().chain(notes).take(NAMED_MAX).collect();
+        let tally = format!("{} made, {} removed{transfer}", text::count(self.made, noun), self.removed);
+        self.outcome_with(tally)
+    }
+
+    pub(super) fn drill_outcome(self) -> Outcome {
+        let tally = format!("{} restored and booted", text::count(self.made, "server"));
+        self.outcome_with(tally)
+    }
+
+    fn outcome_with(self, tally: String) -> Outcome {
+        let RunSummary { made, removed, notes, failures, omissions } = self;
+        let is_incomplete = failures.is_empty() && !omissions.is_empty();
+        let is_ok = failures.is_empty() && !is_incomplete;
+        let count = failures.len() + omissions.len() + notes.len();
+        let mut parts: Vec<String> =
+            failures.into_iter().chain(omissions).chain(notes).take(NAMED_MAX).collect();
         parts.extend(count.checked_sub(NAMED_MAX + 1).map(|more| format!("and {} more", more + 1)));
 
-        let tally = format!("{} made, {removed} removed{transfer}", text::count(made, noun));
         parts.insert(if is_ok { 0 } else { parts.len() }, tally);
-        Outcome { is_ok, summary: parts.join("; "), made, removed }
+        Outcome { is_ok, summary: parts.join("; "), made, removed, is_incomplete }
     }
 }
 
 impl Run {
-    pub(super) fn schedule(&self) -> &Schedule {
+    pub(crate) fn schedule(&self) -> &Schedule {
         &self.settings.schedules[&self.name]
     }
 

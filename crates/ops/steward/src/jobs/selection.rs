@@ -1,15 +1,19 @@
 //! From a schedule's selectors to the resources that exist now.
 
+use super::templates::Template;
 use super::trees::Trees;
 use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::cloud::{self, Disk, Inventory, Resource};
+use crate::drill::hide_sandboxes;
 use anyhow::{Context, anyhow};
+use backup::disks::pool;
 use backup_core::{Item, Kind};
 use cloud_api::compute::operator::Frozen;
 use cloud_client::Api;
+use rados::Errno;
 use std::collections::{BTreeMap, BTreeSet};
-use steward_core::Selector;
+use steward_core::{Job, Schedule, Selector};
 
 /// What a run works on.
 pub struct Selection {
@@ -17,13 +21,17 @@ pub struct Selection {
     pub api: Option<Api>,
     /// Each has its disks. A volume of a selected server is only there.
     pub items: BTreeMap<Item, Resource>,
-    /// Those that are selected, but cannot be read now, such as a volume in `error`.
+    /// Those that are selected, but cannot be read now, such as a volume that is being made.
     pub unsettled: BTreeSet<Item>,
+    /// Those of them that have data, such as a volume in `error`. An earlier backup may have that.
+    left_out: BTreeSet<Item>,
+    /// Of a backup.
+    pub templates: BTreeMap<Item, Template>,
     /// Buckets and file systems, which have no disks.
     pub trees: Trees,
 }
 
-fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool {
+pub fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool {
     match selector {
         Selector::Cloud => true,
         Selector::Project(id) => resource.project == *id,
@@ -59,79 +67,131 @@ fn resources(inventory: &Inventory) -> impl Iterator<Item = (Kind, &Resource)> {
     kinds.into_iter().flat_map(|(kind, all)| all.iter().map(move |resource| (kind, resource)))
 }
 
+/// Names the selectors that select nothing in the cloud.
+pub fn check_selectors<'a>(
+    selectors: impl IntoIterator<Item = &'a Selector>,
+    inventory: &Inventory,
+    summary: &mut RunSummary,
+) {
+    for selector in selectors {
+        if resources(inventory).any(|(kind, resource)| is_selected(selector, kind, resource)) {
+            continue;
+        }
+
+        match selector {
+            Selector::Server(_) | Selector::Volume(_) | Selector::Project(_) => {
+                summary.fail(selector, &anyhow!("the cloud has nothing with this id"));
+            }
+            Selector::Tag(_) => summary.notes.push(format!("{selector} selects nothing")),
+            _ => {}
+        }
+    }
+}
+
+/// False for a volume that has failed before it got its image.
+async fn may_have_data(cluster: &Cluster, volume: &Resource) -> anyhow::Result<bool> {
+    let Some(disk) = volume.disks.first() else { return Ok(false) };
+    if disk.cluster.is_some() {
+        return Ok(true);
+    }
+
+    match rbd::directory::id_of(&pool(&cluster.rados, &disk.pool).await?, &disk.image).await {
+        Err(Errno::ENOENT) => Ok(false),
+        found => Ok(found.map(|_| true)?),
+    }
+}
+
 impl Selection {
-    /// A server or volume that is named, and missing, is a failure in `summary`.
-    pub async fn of(run: &Run, cluster: &Cluster, summary: &mut RunSummary) -> anyhow::Result<Selection> {
-        let selectors = &run.schedule().select;
-        let trees = Trees::select(run.schedule(), cluster, summary).await;
-        let mut items = BTreeMap::new();
-        let mut api = None;
-        let mut unsettled = BTreeSet::new();
-        if selectors.iter().any(Selector::needs_cloud) {
-            let inventory = api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?).inventory().await?;
-            let mut attached = BTreeSet::new();
-            for (kind, resource) in resources(&inventory).filter(|(_, r)| r.is_settled && !r.disks.is_empty())
-            {
-                let is_new = kind != Kind::Volume || !attached.contains(&resource.id);
-                if is_new && selectors.iter().any(|selector| is_selected(selector, kind, resource)) {
-                    attached.extend(resource.disks.iter().filter_map(|disk| disk.volume.as_ref()));
-                    items.insert(Item { kind, id: resource.id.clone() }, resource.clone());
-                }
+    async fn select_in_cloud(
+        &mut self,
+        run: &Run,
+        cluster: &Cluster,
+        summary: &mut RunSummary,
+    ) -> anyhow::Result<()> {
+        let Schedule { job, select: selectors, .. } = run.schedule();
+        let api = self.api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?);
+        let mut inventory = api.inventory().await?;
+        hide_sandboxes(api, &mut inventory).await?;
+
+        // Servers come first, so their volumes are known in time.
+        let mut attached = BTreeSet::new();
+        for (kind, resource) in resources(&inventory) {
+            let is_new = kind != Kind::Volume || !attached.contains(&resource.id);
+            if !is_new || !selectors.iter().any(|selector| is_selected(selector, kind, resource)) {
+                continue;
             }
 
-            for (kind, resource) in resources(&inventory).filter(|(_, resource)| !resource.is_settled) {
-                if !selectors.iter().any(|selector| is_selected(selector, kind, resource)) {
-                    continue;
-                }
-
-                let item = Item { kind, id: resource.id.clone() };
+            let item = Item { kind, id: resource.id.clone() };
+            if !resource.is_settled {
+                let is_in_error = kind == Kind::Volume && resource.status == "error";
                 if is_named(selectors, &item) {
                     summary.fail(&item, &anyhow!("its status is {}", resource.status));
-                } else if kind == Kind::Volume && resource.status == "error" {
-                    summary.notes.push(format!("{item} is left out, since its status is error"));
+                } else if is_in_error && may_have_data(cluster, resource).await.unwrap_or(true) {
+                    summary.leave_out(format!("{item} is left out, since its status is error"));
+                    self.left_out.insert(item.clone());
                 }
-
-                unsettled.insert(item);
-            }
-
-            for selector in selectors
-                .iter()
-                .filter(|s| matches!(s, Selector::Server(_) | Selector::Volume(_) | Selector::Project(_)))
-            {
-                let has_buckets = matches!(selector, Selector::Project(id) if trees.has_project(id));
-                if !has_buckets
-                    && !resources(&inventory).any(|(kind, resource)| is_selected(selector, kind, resource))
-                {
-                    summary.fail(selector, &anyhow!("the cloud has nothing with this id"));
-                }
-            }
-
-            for selector in selectors.iter().filter(|selector| matches!(selector, Selector::Tag(_))) {
-                if !resources(&inventory).any(|(kind, resource)| is_selected(selector, kind, resource)) {
-                    summary.notes.push(format!("{selector} selects nothing"));
+                self.unsettled.insert(item);
+            } else if !resource.disks.is_empty() {
+                attached.extend(resource.disks.iter().filter_map(|disk| disk.volume.as_ref()));
+                self.items.insert(item, resource.clone());
+            } else if kind == Kind::Image && *job == Job::Backup {
+                match Template::of(api, &inventory, resource, selectors.contains(&Selector::Cloud)).await? {
+                    Some(template) if template.is_local() => _ = self.templates.insert(item, template),
+                    Some(_) => {
+                        summary.leave_out(format!("{item} is left out, since it is in another cluster"));
+                        self.left_out.insert(item);
+                    }
+                    None => {}
                 }
             }
         }
 
+        let has_buckets =
+            |selector: &&Selector| matches!(selector, Selector::Project(id) if self.trees.has_project(id));
+        check_selectors(selectors.iter().filter(|selector| !has_buckets(selector)), &inventory, summary);
+        Ok(())
+    }
+
+    /// A server or volume that is named, and missing, is a failure in `summary`.
+    pub async fn of(run: &Run, cluster: &Cluster, summary: &mut RunSummary) -> anyhow::Result<Selection> {
+        let selectors = &run.schedule().select;
+        let mut selection = Selection {
+            api: None,
+            items: BTreeMap::new(),
+            unsettled: BTreeSet::new(),
+            left_out: BTreeSet::new(),
+            templates: BTreeMap::new(),
+            trees: Trees::select(run.schedule(), cluster, summary).await,
+        };
+        if selectors.iter().any(Selector::needs_cloud) {
+            selection.select_in_cloud(run, cluster, summary).await?;
+        }
+
+        let items = &mut selection.items;
         for selector in selectors {
             match selector {
                 Selector::Rbd(pool, image) => items.extend([rbd_image(pool, image)]),
-                Selector::Pool(pool) => {
-                    let images =
-                        rbd::directory::list(&backup::disks::pool(&cluster.rados, pool).await?).await;
+                Selector::Pool(name) => {
+                    let images = rbd::directory::list(&pool(&cluster.rados, name).await?).await;
                     items.extend(
                         images
                             .with_context(|| selector.to_string())?
                             .keys()
                             .filter(|image| backup_core::swap::target_of(image).is_none())
-                            .map(|image| rbd_image(pool, image)),
+                            .map(|image| rbd_image(name, image)),
                     );
                 }
                 _ => {}
             }
         }
 
-        Ok(Selection { api, items, unsettled, trees })
+        Ok(selection)
+    }
+
+    /// All that a restore of this run must bring back.
+    pub fn all_items(&self) -> Vec<Item> {
+        let with_disks = self.items.keys().chain(&self.left_out).chain(self.templates.keys());
+        with_disks.chain(self.trees.items()).cloned().collect()
     }
 
     /// Notes the failures of a run's items, but for those that were deleted meanwhile.

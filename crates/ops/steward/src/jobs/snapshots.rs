@@ -5,13 +5,16 @@
 
 use super::backups::with_images;
 use super::selection::Selection;
+use super::snapshot_limits::shortfalls;
 use super::{Run, RunSummary, zone};
 use crate::Cluster;
-use crate::cloud::{Resource, await_status};
+use crate::cloud::{self, Resource, await_snapshot, await_status};
 use anyhow::Context;
 use backup_core::Kind;
 use cloud_api::IdOf;
 use cloud_api::compute::actions::CreateImage;
+use cloud_api::compute::servers::Server;
+use cloud_api::compute::snapshots::{NewServerSnapshot, ServerSnapshot, ServerSnapshotStatus};
 use cloud_api::identity::Project;
 use cloud_api::image::Image;
 use cloud_api::volume::snapshots::Snapshot;
@@ -215,14 +218,14 @@ impl Series {
         Ok(rotation)
     }
 
-    /// An image, as `createImage` makes it, for the server's project.
-    async fn of_server(
+    /// An image, as `createImage` makes it, for a cloud that has no snapshots of servers yet.
+    async fn take_image(
         &self,
         api: &Api,
         server: &Resource,
         selection: &Selection,
         summary: &mut RunSummary,
-    ) -> anyhow::Result<Rotation> {
+    ) -> anyhow::Result<()> {
         let take = async {
             let image = CreateImage {
                 name: format!("{:.150} {}", server.name, self.name()),
@@ -235,8 +238,31 @@ impl Series {
         let starts_from_volume = server.disks.first().is_some_and(|disk| disk.volume.is_some());
         let taken =
             if starts_from_volume { selection.frozen(server, summary, take).await } else { take.await };
+        taken.map(drop)
+    }
+
+    /// Takes a snapshot of all of a server's disks. The images that earlier releases have made in place of
+    /// such snapshots belong to the same series, and expire with it.
+    async fn of_server(
+        &self,
+        api: &Api,
+        server: &Resource,
+        selection: &Selection,
+        summary: &mut RunSummary,
+    ) -> anyhow::Result<Rotation> {
+        let id = IdOf::<Server>::from(&server.id);
         let mut rotation = Rotation::default();
-        rotation.note_snapshot(taken.map(drop));
+        let mut snapshots = Vec::new();
+        if cloud::has_server_snapshots(api).await? {
+            let take = async {
+                let new = NewServerSnapshot { name: self.name(), description: None };
+                await_snapshot(api, &id, &api.create_server_snapshot(&id, &new).await?.id).await
+            };
+            rotation.note_snapshot(take.await);
+            snapshots = api.server_snapshots(&id).await?;
+        } else {
+            rotation.note_snapshot(self.take_image(api, server, selection, summary).await);
+        }
 
         let project = IdOf::<Project>::from(&server.project);
         let owned_by = |owner: &IdOf<Project>| {
@@ -251,17 +277,35 @@ impl Series {
             }
         }
 
-        let all = owned_by(&project).await?;
-        let listed = all.iter().map(|image| Listed {
+        let images = owned_by(&project).await?;
+        let images = images.iter().map(|image| Listed {
             name: image.schedule().to_owned(),
             is_whole: image.status == "active",
-            handle: image,
+            handle: ServerCopy::Image(image),
         });
-        for image in self.expired(listed, usize::MAX) {
-            rotation.note_removal(remove_image(api, image, &project).await);
+        let snapshots = snapshots.iter().map(|snapshot| Listed {
+            name: snapshot.name.clone(),
+            is_whole: snapshot.status == ServerSnapshotStatus::Available,
+            handle: ServerCopy::Snapshot(&snapshot.id),
+        });
+        for copy in self.expired(images.chain(snapshots), usize::MAX) {
+            rotation.note_removal(match copy {
+                ServerCopy::Image(image) => remove_image(api, image, &project).await,
+                ServerCopy::Snapshot(snapshot) => remove_snapshot(api, &id, snapshot).await,
+            });
         }
         Ok(rotation)
     }
+}
+
+enum ServerCopy<'a> {
+    Snapshot(&'a IdOf<ServerSnapshot>),
+    Image(&'a Image),
+}
+
+async fn remove_snapshot(api: &Api, server: &IdOf<Server>, id: &IdOf<ServerSnapshot>) -> anyhow::Result<()> {
+    api.delete_server_snapshot(server, id).await?;
+    await_snapshot(api, server, id).await
 }
 
 /// Removes a server's image, with the snapshots of volumes that it consists of.
@@ -319,5 +363,12 @@ pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {
         }
     }
     selection.report(failures, &mut summary).await;
+    summary.notes.extend(shortfalls(&selection, schedule.keep).await.unwrap_or_default());
     Ok(summary)
+}
+
+/// Why later runs of a new schedule will fail, if the cloud's limits stay as they are.
+pub async fn foreseen_failures(run: &Run, cluster: &Cluster) -> anyhow::Result<Vec<String>> {
+    let selection = Selection::of(run, cluster, &mut RunSummary::default()).await?;
+    shortfalls(&selection, run.schedule().keep).await
 }

@@ -11,9 +11,10 @@ use levels::{Level, StorageLevel};
 use rados::Rados;
 use s3::{DEFAULT_POOL, Session};
 use s3_store::Error::NoSuchBucket;
-use s3_store::records::Bucket;
+use s3_store::Store;
+use s3_store::records::{Bucket, bucket_name, tenant_of};
 use s3_store::registry::key;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use steward_core::{Entry, Job, Schedule, Selector};
 
 /// Release 0.4 cannot read records that list one of these.
@@ -71,7 +72,7 @@ impl Trees {
             match cluster.level().await.map(|level| level >= StorageLevel::V4.number()) {
                 Ok(true) => return trees,
                 Ok(false) if schedule.field_of_level_4().is_none() => {
-                    summary.notes.push(NEEDS_LEVEL.to_owned())
+                    summary.leave_out(NEEDS_LEVEL.to_owned())
                 }
                 Ok(false) => summary.fail("the cluster", &anyhow!(NEEDS_LEVEL)),
                 Err(error) => {
@@ -103,7 +104,7 @@ impl Trees {
 
         let store = Session::find_store(&cluster.rados).await?;
         for pool in other_index_pools(cluster).into_iter().filter(|_| has_all) {
-            summary.notes.push(format!("the buckets with the index pool {pool} are left out"));
+            summary.leave_out(format!("the buckets with the index pool {pool} are left out"));
         }
 
         let Some(store) = store else { return Ok(()) };
@@ -178,10 +179,15 @@ impl Trees {
         let saver = Saver { run, cluster, repository, session: tokio::sync::OnceCell::new() };
         let mut bytes_read = 0;
 
-        for item in &self.items {
+        let mut pending = VecDeque::from_iter(self.items.iter().cloned());
+        let mut queued = self.items.clone();
+        while let Some(item) = &pending.pop_front() {
             let last = newest.get(item).copied();
             let saved = match item.kind {
-                Kind::Bucket => saver.save_bucket(item, last).await,
+                Kind::Bucket => saver.save_bucket(item, last, summary).await.map(|(bytes, segments)| {
+                    pending.extend(segments.into_iter().filter(|container| queued.insert(container.clone())));
+                    bytes
+                }),
                 _ => saver.save_folder(item, last, summary).await,
             };
 
@@ -215,16 +221,39 @@ impl Saver<'_> {
         name: &str,
         project: Option<&str>,
         files: Files,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Backup> {
         let mut tags = vec![("schedule", self.run.name.as_str()), ("name", name)];
         tags.extend(project.map(|id| ("project", id)));
 
-        self.repository.commit(&self.cluster.fsid(), item, self.run.at, &tags, files).await?;
-        Ok(())
+        self.repository.commit(&self.cluster.fsid(), item, self.run.at, &tags, files).await
     }
 
-    /// If the `last` backup cannot be read, this one only takes longer.
-    async fn save_bucket(&self, item: &Item, last: Option<&Backup>) -> anyhow::Result<u64> {
+    /// The containers with the segments of a saved bucket's large objects, which are nothing without them.
+    async fn segment_containers(&self, store: &Store, backup: &Backup) -> anyhow::Result<Vec<Item>> {
+        let saved = self.repository.saved_bucket(backup).await?;
+        let owner = &saved.settings.bucket.owner;
+
+        let mut containers = Vec::new();
+        for name in self.repository.segment_containers(&saved).await? {
+            for id in [bucket_name(owner, &name), bucket_name(tenant_of(owner), &name)] {
+                match store.bucket(&id).await {
+                    Ok(bucket) if bucket.owner == *owner => containers.push(Item { kind: Kind::Bucket, id }),
+                    Ok(_) | Err(NoSuchBucket) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        }
+        Ok(containers)
+    }
+
+    /// Returns the bytes that it read, and the other buckets that must be saved with it. If the `last` backup
+    /// cannot be read, this one only takes longer.
+    async fn save_bucket(
+        &self,
+        item: &Item,
+        last: Option<&Backup>,
+        summary: &mut RunSummary,
+    ) -> anyhow::Result<(u64, Vec<Item>)> {
         let open = || Session::open(self.cluster.rados.clone(), DEFAULT_POOL);
         let Session { store, master, .. } = self.session.get_or_try_init(open).await?;
         store.registry.refresh().await?;
@@ -235,14 +264,23 @@ impl Saver<'_> {
             Some(last) => self.repository.saved_bucket(last).await.ok(),
             None => None,
         };
-        let (files, bytes_read) = self.repository.save_bucket(store, master, &bucket, earlier).await?;
+        let (files, bytes_read, left_out) =
+            self.repository.save_bucket(store, master, &bucket, earlier).await?;
 
         let project = owner.is_project.then_some(owner.id.as_str());
-        self.commit(item, bucket.split_name().1, project, files).await?;
-        Ok(bytes_read)
+        let backup = self.commit(item, bucket.split_name().1, project, files).await?;
+        if !left_out.is_empty() {
+            summary.leave_out(format!("{item}: {left_out}"));
+        }
+
+        // Any other selector takes all of an owner's buckets.
+        if !is_named(&self.run.schedule().select, item) {
+            return Ok((bytes_read, Vec::new()));
+        }
+        Ok((bytes_read, self.segment_containers(store, &backup).await?))
     }
 
-    /// A backup that has left files out is kept for all the others, and the run fails.
+    /// A backup that has left files out is kept for all the others, and the run is incomplete.
     async fn save_folder(
         &self,
         item: &Item,
@@ -253,6 +291,7 @@ impl Saver<'_> {
         let file_systems = FileSystems::read(self.cluster).await?;
         let settings = file_systems.get(name)?.settings(self.cluster).await;
         ensure!(file_systems.has_mds_for(name), "it has no MDS");
+        self.cluster.check_room_for_snapshot([settings.metadata_pool.as_str()])?;
 
         let earlier = match last {
             Some(last) => self.repository.saved_folder(last).await.ok(),
@@ -266,7 +305,7 @@ impl Saver<'_> {
 
         self.commit(item, name, None, files).await?;
         if !left_out.is_empty() {
-            summary.fail(item, &anyhow!("{left_out}"));
+            summary.leave_out(format!("{item}: {left_out}"));
         }
         Ok(bytes_read)
     }

@@ -8,7 +8,6 @@ use backup::file_system::{Destination, FileSystemSettings, SavedFolder};
 use backup::{Backup, size};
 use rados::pool::ALL_NAMESPACES;
 use rados::{Cursor, Pool, Rados};
-use runtime::say;
 use serde_json::json;
 use std::time::Duration;
 
@@ -19,7 +18,7 @@ const MDS_POLL: Duration = Duration::from_millis(250);
 impl Restorer<'_> {
     fn say_folder(&self, place: &str, saved: &SavedFolder) -> anyhow::Result<()> {
         if !saved.left_out.is_empty() {
-            say::aside(&format!("fs:{place}: {}", saved.left_out));
+            self.report.leave_out(&format_args!("a part of fs:{place}"), &saved.left_out.to_string());
         }
 
         let verb = if self.is_dry_run { "would be" } else { "is" };
@@ -44,8 +43,13 @@ impl Restorer<'_> {
                 if !self.is_dry_run {
                     prepare.await?;
                     let restored = self.repository.restore_folder(&fs, saved, &destination).await;
-                    restored
+                    let refused = restored
                         .context("the files are not all there yet, and the same command goes on with them")?;
+
+                    for (setting, first) in refused {
+                        let reason = format!("the file system refuses it for {first} and its like");
+                        self.report.leave_out(&setting, &reason);
+                    }
                 }
                 self.say_folder(&format!("{name}:{path}"), saved).map(|()| true)
             };
@@ -145,8 +149,22 @@ impl Restorer<'_> {
             }
         }
 
-        if !self.fill_folder(&saved, name, "/", self.extend_file_system(name, &saved.settings)).await? {
-            say::aside(&format!("{} has files, and is left as it is", backup.item));
+        if self.fill_folder(&saved, name, "/", self.extend_file_system(name, &saved.settings)).await? {
+            return Ok(());
+        }
+
+        let compared = fs_mount::with_file_system(&self.cluster.conf, name, async |fs| {
+            Ok(self.repository.missing_in_root(&fs, &saved).await)
+        });
+        match compared.await??.first() {
+            None => self.report.note(&format!("{} has files, and is left as it is", backup.item)),
+            Some(missing) => {
+                let id = backup.id.short();
+                let reason = format!(
+                    "it has other files, and lacks /{missing}: run `loligo backup restore {id} --to fs:{name}:/PATH`"
+                );
+                self.report.leave_out(&backup.item, &reason);
+            }
         }
         Ok(())
     }

@@ -7,14 +7,17 @@ pub mod hold;
 mod in_place;
 pub mod leftovers;
 mod machine;
+mod missing_disks;
 pub mod new;
 mod new_ports;
 mod new_server;
 pub mod new_volumes;
+mod newer;
 mod nfs;
 pub mod observer;
 pub mod plan;
 mod report;
+mod s3_users;
 mod server_in_place;
 mod settings;
 pub mod undo;
@@ -23,16 +26,14 @@ mod whole;
 pub use report::Report;
 
 use crate::Cluster;
-use crate::jobs::backups::{IMAGE_SNAPSHOT, is_whole, is_whole_cloud, with_images};
+use crate::jobs::backups::{is_whole, is_whole_cloud};
 use anyhow::{Context, bail, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files, Repository, size};
 use backup_core::{Disk, Kind, Node};
 use plan::Request;
-use rados::{Errno, Local, Pool, Rados};
+use rados::{Errno, Local, Pool};
 use report::Restored;
-use serde_json::json;
-use tokio::sync::Mutex;
 
 const GIB: u64 = 1 << 30;
 
@@ -134,58 +135,5 @@ impl Restorer<'_> {
 
         self.repository.restore_new(node, disk, &pool, image).await?;
         self.report_image(to, node)
-    }
-
-    /// `making_pool` lets one disk at a time look for its pool, and make it.
-    async fn missing_disk(
-        &self,
-        kind: Kind,
-        node: &Node,
-        disk: &Disk,
-        making_pool: &Mutex<()>,
-    ) -> anyhow::Result<()> {
-        let turn = making_pool.lock().await;
-        let rados = &self.cluster.rados;
-        let name = disk.pool.split('/').next().unwrap_or_default();
-        let has_pool = rados.map().pool_by_name(name).is_some();
-        if self.is_dry_run {
-            if !has_pool || !exists(&pool(rados, &disk.pool).await?, &disk.image).await? {
-                self.repository.check_disk(node)?;
-                self.report_image(&format!("{}/{}", disk.pool, disk.image), node)?;
-            }
-            return Ok(());
-        }
-
-        if !has_pool {
-            rados::monitors::create_pool(rados, name, None).await?;
-            self.cluster
-                .command(json!({"prefix": "osd pool application enable", "pool": name, "app": "rbd"}))
-                .await?;
-        }
-        if let Some((_, namespace)) = disk.pool.split_once('/') {
-            match rbd::directory::namespace_create(&pool(rados, name).await?, namespace).await {
-                Ok(()) | Err(Errno::EEXIST) => {}
-                Err(e) => return Err(e.into()),
-            }
-        }
-        drop(turn);
-
-        let pool = pool(rados, &disk.pool).await?;
-        if exists(&pool, &disk.image).await? {
-            // A restore may have been killed while it gave the image its name.
-            backup::replace::resume(&pool, &disk.image, &disk.image).await?;
-        } else {
-            self.repository.restore_new(node, disk, &pool, &disk.image).await?;
-            self.report_image(&format!("{}/{}", disk.pool, disk.image), node)?;
-        }
-        if kind == Kind::Image {
-            let protect = async |images: &[rbd::LocalImage]| {
-                let done = |result, meaning| if result == Err(meaning) { Ok(()) } else { result };
-                done(images[0].snap_create(IMAGE_SNAPSHOT).await, Errno::EEXIST)?;
-                Ok(done(images[0].snap_protect(IMAGE_SNAPSHOT).await, Errno::EBUSY)?)
-            };
-            with_images(rados, [(disk.pool.as_str(), disk.image.as_str())], protect).await?;
-        }
-        Ok(())
     }
 }

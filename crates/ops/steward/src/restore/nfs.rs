@@ -3,6 +3,7 @@
 use super::Restorer;
 use super::report::Restored;
 use anyhow::ensure;
+use nfs_core::Export;
 use nfs_core::saved::{self, SavedCluster};
 use rados::monitors;
 use serde_json::{Value, json};
@@ -42,6 +43,15 @@ impl Restorer<'_> {
             }
 
             let there = present.map_or(&[][..], |present| &present.exports);
+            for export in exports {
+                let differs =
+                    |other: &&Export| other.path != export.path || other.fsal.fs_name != export.fsal.fs_name;
+                if there.iter().filter(differs).any(|other| other.pseudo == export.pseudo) {
+                    let what = format!("the NFS export {id}:{}", export.pseudo);
+                    self.report.leave_out(&what, "an export of another folder has its pseudo path");
+                }
+            }
+
             let mut missing = exports.clone();
             missing.retain(|export| there.iter().all(|other| other.pseudo != export.pseudo));
             for export in &mut missing {

@@ -57,6 +57,12 @@ struct Document<'a> {
 }
 
 impl Report {
+    /// A sentence for each part that was left out.
+    pub(crate) fn omissions(&self) -> Vec<String> {
+        let describe = |entry: &NotRestored| format!("{} is not restored: {}", entry.item, entry.reason);
+        self.not_restored.borrow().iter().map(describe).collect()
+    }
+
     pub fn new(output: Output) -> Report {
         Report { output, ..Report::default() }
     }

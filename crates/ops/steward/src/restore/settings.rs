@@ -1,28 +1,34 @@
-//! Restores out of the records: the steward's settings, and the users of S3 and of file systems.
+//! Restores out of the records: the steward's settings, iSCSI's exports, and the users of file systems.
 
 use super::Restorer;
 use super::report::Restored;
-use crate::jobs::records::{CONFIG_KEY_FILE, KEYRING_FILE, NFS_FILE, S3_FILE};
-use anyhow::{Context, bail, ensure};
+use crate::jobs::records::{CONFIG_KEY_FILE, ISCSI_FILE, KEYRING_FILE, NFS_FILE, S3_FILE};
+use anyhow::{Context, ensure};
+use backup::iscsi::{self, SavedExport};
 use nfs_core::saved::SavedCluster;
 use rados::{Errno, monitors};
-use runtime::say;
-use s3::{DEFAULT_POOL, SavedStore, Session};
-use s3_store::Error;
+use s3::SavedStore;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::collections::BTreeMap;
 use steward_core::keys;
 use steward_core::restorable::{self, DeployedEntries};
 
 /// Those of a backup of the records that [`SavedSettings`] come from.
-pub const FILES: [&str; 4] = [CONFIG_KEY_FILE, KEYRING_FILE, NFS_FILE, S3_FILE];
+pub const FILES: [&str; 5] = [CONFIG_KEY_FILE, KEYRING_FILE, NFS_FILE, ISCSI_FILE, S3_FILE];
 
 pub struct SavedSettings {
     /// The monitors' config-keys.
-    keys: BTreeMap<String, String>,
+    pub(super) keys: BTreeMap<String, String>,
     keyring: String,
     pub(super) nfs: Vec<SavedCluster>,
-    s3: Option<SavedStore>,
+    pub(super) iscsi: Vec<SavedExport>,
+    pub(super) s3: Option<SavedStore>,
+}
+
+/// A file that the records have only if it has any content.
+fn optional<T: DeserializeOwned + Default>(file: Option<&Vec<u8>>) -> serde_json::Result<T> {
+    file.map_or_else(|| Ok(T::default()), |bytes| serde_json::from_slice(bytes))
 }
 
 impl SavedSettings {
@@ -31,12 +37,9 @@ impl SavedSettings {
         Ok(SavedSettings {
             keys: serde_json::from_slice(file(CONFIG_KEY_FILE)?)?,
             keyring: String::from_utf8_lossy(file(KEYRING_FILE)?).into_owned(),
-            nfs: files
-                .get(NFS_FILE)
-                .map(|bytes| serde_json::from_slice(bytes))
-                .transpose()?
-                .unwrap_or_default(),
-            s3: files.get(S3_FILE).map(|bytes| serde_json::from_slice(bytes)).transpose()?,
+            nfs: optional(files.get(NFS_FILE))?,
+            iscsi: optional(files.get(ISCSI_FILE))?,
+            s3: optional(files.get(S3_FILE))?,
         })
     }
 }
@@ -55,6 +58,13 @@ impl Restorer<'_> {
     ) -> anyhow::Result<()> {
         let present = self.cluster.keys(keys::PREFIX).await?;
         let mut missing = restorable::settings(&saved.keys, &present, deployed);
+
+        for (key, value) in restorable::settings(&saved.keys, &BTreeMap::new(), deployed) {
+            if present.get(key).is_some_and(|own| own != value) {
+                let name = &key[keys::PREFIX.len()..];
+                self.report.note(&format!("the setting {name} has another value, which stays"));
+            }
+        }
 
         // So a schedule finds its store, whenever this ends.
         missing.sort_by_key(|(key, _)| key.starts_with("steward/schedules/"));
@@ -94,46 +104,25 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Prepares the cluster for S3 if the former one had it, and adds the users that it lacks.
-    pub(super) async fn missing_s3_users(&self, saved: &SavedSettings) -> anyhow::Result<()> {
-        let Some(s3) = &saved.s3 else { return Ok(()) };
-        let master_key = saved.keys.get(&s3.master_key_name()).context("the records lack S3's master key")?;
-
-        let store = Session::find_store(&self.cluster.rados).await?;
-        let session =
-            if self.is_dry_run { None } else { Some(s3.prepare(&self.cluster.rados, master_key).await?) };
-        if store.is_none() {
-            self.say_restored(Restored::new("s3", DEFAULT_POOL), "S3, with its pools, master key and CA,")?;
-        }
-
-        for user in &s3.users {
-            let what = format!("the S3 user {}", user.id);
-            let present = match &store {
-                Some(store) => store.user(&user.id).await,
-                None => Err(Error::NoSuchUser),
+    /// An export whose image is not there is left out.
+    pub(super) async fn missing_iscsi_exports(&self, saved: &[SavedExport]) -> anyhow::Result<()> {
+        let rados = &self.cluster.rados;
+        for export in saved {
+            let what = format!("the iSCSI export {}", export.iqn);
+            let restore = async {
+                if export.exists(rados).await? {
+                    return Ok(());
+                }
+                if !self.is_dry_run {
+                    self.ensure_pool(iscsi::POOL, "rbd").await?;
+                    export.restore(rados).await?;
+                }
+                self.say_restored(Restored::new("iscsi_export", &export.iqn), &what)
             };
 
-            match present {
-                Ok(present) if user.keys.keys().all(|access| present.keys.contains_key(access)) => continue,
-                Ok(_) => {
-                    say::aside(&format!("{what} exists, and does not get its former keys"));
-                    continue;
-                }
-                Err(Error::NoSuchUser) => {}
-                Err(error) => return Err(error.into()),
+            if let Err(error) = restore.await {
+                self.report.leave_out(&what, &format!("{error:#}"));
             }
-
-            if let Some(session) = &session {
-                let (user, directory) = s3.user_for(user, master_key, session)?;
-                match session.store.import_user(&user, directory.as_ref()).await {
-                    Err(Error::PreconditionFailed) => {
-                        bail!("another user has a key or the address of {what}")
-                    }
-                    imported => _ = imported?,
-                }
-                s3.restore_topics(&user.id, master_key, session).await?;
-            }
-            self.say_restored(Restored::new("s3_user", &user.id), &what)?;
         }
         Ok(())
     }

@@ -1,16 +1,22 @@
 //! `restore-all`, and the restore of one bucket or folder.
 
-use super::{Restorer, disks};
+use super::Restorer;
+use super::settings::{FILES, SavedSettings};
+use crate::cluster::to_json;
 use crate::file_systems::split_id;
 use anyhow::{Context, bail, ensure};
-use backup::{Backup, Files};
+use backup::Backup;
+use backup::bucket::MovedContainers;
 use backup_core::{Item, Kind};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::TryStreamExt;
+use levels::{Level, StorageLevel};
 use runtime::say;
-use std::collections::{BTreeMap, BTreeSet};
-use steward_core::Selector;
+use std::collections::BTreeMap;
 use steward_core::restorable::DeployedEntries;
-use tokio::sync::Mutex;
+use steward_core::{Check, Selector, keys};
+
+/// Health names so many of the parts that a restore has left out.
+const OMISSIONS_MAX: usize = 50;
 
 impl Restorer<'_> {
     /// A bucket or folder, under the name that `--to` gives.
@@ -23,38 +29,26 @@ impl Restorer<'_> {
         }
     }
 
-    /// Restores the disks of several backups side by side, and gives each backup's result. A disk that
-    /// several have comes from the first.
-    async fn missing_disks<'b>(&self, backups: Vec<&'b Backup>) -> Vec<(&'b Backup, anyhow::Result<()>)> {
-        let at_once = self.repository.items_at_once();
-        let reading = stream::iter(&backups).map(|backup| self.repository.files(backup));
-        let mut contents: Vec<_> = reading.buffered(at_once).collect().await;
-
-        let mut seen = BTreeSet::new();
-        for files in contents.iter_mut().flatten() {
-            files.manifest.disks.retain(|_, disk| seen.insert((disk.pool.clone(), disk.image.clone())));
+    /// Lets health show what was left out, also to those who did not see the command's output.
+    async fn publish_omissions(&self) -> anyhow::Result<()> {
+        if self.is_dry_run || self.cluster.level().await? < StorageLevel::V5.number() {
+            return Ok(());
         }
 
-        let making_pool = Mutex::new(());
-        let restore = async |(backup, files): (&'b Backup, anyhow::Result<Files>)| {
-            let restored = async {
-                for (node, disk) in disks(&files?) {
-                    self.missing_disk(backup.item.kind, node, disk, &making_pool).await?;
-                }
-                anyhow::Ok(())
-            };
-            (backup, restored.await)
-        };
-        stream::iter(backups.into_iter().zip(contents)).map(restore).buffer_unordered(at_once).collect().await
+        let omissions = self.report.omissions().into_iter().take(OMISSIONS_MAX);
+        let lines = Vec::from_iter(omissions.map(|omission| Check::warning("", omission).message));
+        let value = (!lines.is_empty()).then(|| to_json(&lines));
+        self.cluster.change(&[(keys::INCOMPLETE_RESTORE.into(), value)].into()).await
     }
 
     /// Restores each item of a run that the cluster lacks, under its own name, and then the steward's
-    /// settings. It can be repeated. An item that the run did not save comes from its newest backup before;
-    /// one that has none is named, and left to `loligo backup check`.
+    /// settings. It can be repeated. An item that the run did not save comes from its newest backup before,
+    /// and one that was saved again before `until` from that backup.
     pub async fn whole(
         &self,
         all: &[Backup],
         records: &Backup,
+        until: i64,
         deployed: DeployedEntries,
     ) -> anyhow::Result<()> {
         let cluster = &records.snapshot.hostname;
@@ -66,19 +60,14 @@ impl Restorer<'_> {
             ));
         }
 
-        let is_usable = |b: &&Backup| b.snapshot.hostname == *cluster && b.time() <= records.time();
-        let newest: BTreeMap<&Item, &Backup> =
-            all.iter().filter(is_usable).map(|backup| (&backup.item, backup)).collect();
-
         let files = self.repository.files(records).await?;
         let mut records_files = BTreeMap::new();
-        for name in super::settings::FILES {
+        for name in FILES {
             if let Some(node) = files.nodes.get(name) {
                 records_files.insert(name, self.repository.read(node).try_concat().await?);
             }
         }
-        let saved =
-            super::settings::SavedSettings::parse(&records_files).context("the records are malformed")?;
+        let saved = SavedSettings::parse(&records_files).context("the records are malformed")?;
 
         // A folder comes back with its file system, if that was saved.
         let is_folder = |item: &Item| item.kind == Kind::FileSystem && split_id(&item.id).1 != "/";
@@ -91,6 +80,7 @@ impl Restorer<'_> {
         }
 
         // A volume may also be in an older backup of its former server.
+        let newest = self.choose_backups(all, records, &items, until).await;
         items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
 
         if !self.is_dry_run {
@@ -105,33 +95,53 @@ impl Restorer<'_> {
             }
         };
 
-        let s3_users = self.missing_s3_users(&saved).await;
+        let s3_users = self.missing_s3_users(&saved, *cluster != self.cluster.fsid()).await;
         let lacks_s3_users = s3_users.is_err();
         note(&"the list of S3's users", s3_users);
 
         let mut with_disks = Vec::new();
+        let mut buckets = Vec::new();
         for item in items {
             let Some(backup) = newest.get(&item) else {
                 self.report.leave_out(&item, "it has no backup");
                 continue;
             };
             if backup.time() != records.time() {
-                say::aside(&format!("{item} is from {}", backup.snapshot.time));
+                self.report.note(&format!("{item} is from {}", backup.snapshot.time));
             }
 
             match item.kind {
-                // Its owner would be made without keys, and a repetition leaves a user that exists as it is.
+                // Its owner would be made without keys, and a repetition gives none to a user with buckets.
                 Kind::Bucket if lacks_s3_users => self.report.leave_out(&item, "it waits for S3's users"),
-                Kind::Bucket => note(&item, self.missing_bucket(backup).await),
+                Kind::Bucket => {
+                    note(&item, self.missing_bucket(backup).await.map(|saved| buckets.extend(saved)))
+                }
                 Kind::FileSystem => note(&item, self.missing_file_system(backup).await),
                 _ => with_disks.push(*backup),
             }
         }
-        for (backup, restored) in self.missing_disks(with_disks).await {
-            note(&backup.item, restored);
+        for saved in &buckets {
+            let name = &saved.settings.bucket.name;
+            note(
+                &format_args!("bucket:{name}"),
+                self.check_large_objects(saved, name, &MovedContainers::new()).await,
+            );
         }
+        for (backup, error) in self.missing_disks(with_disks).await {
+            note(&backup.item, Err(error));
+        }
+        note(&"the list of iSCSI exports", self.missing_iscsi_exports(&saved.iscsi).await);
         note(&"the list of NFS exports", self.missing_nfs_exports(&saved.nfs).await);
         note(&"the list of file systems' users", self.missing_file_system_users(&saved).await);
+        self.publish_omissions().await?;
+
+        if *cluster != self.cluster.fsid() {
+            let id = records.id.short();
+            self.report.note(&format!(
+                "the monitors' options and maps, and most of Ceph's users, are not applied: see `loligo backup \
+                 dump {id}`"
+            ));
+        }
 
         // A schedule would save half a cloud, and that backup would be the newest.
         ensure!(

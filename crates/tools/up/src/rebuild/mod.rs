@@ -358,5 +358,12 @@ fn rebuild(
         stopped: given.clone(),
         pgs,
     };
-    Ok(mon_core::rebuild(config, &runtime::System)?)
+    let mut rebuilt = mon_core::rebuild(config, &runtime::System)?;
+
+    // The stewards then give their copies of the settings back.
+    let mark = bytes::Bytes::from(rebuilt.epoch.to_string());
+    rebuilt
+        .keys
+        .insert(format!("config-key/{}", steward::REBUILT_KEY), denc::to_bytes(&mark, denc::Features(0)));
+    Ok(rebuilt)
 }

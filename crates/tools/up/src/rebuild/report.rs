@@ -140,7 +140,7 @@ impl Report<'_> {
         );
 
         out.push("  config-key, crash reports, balancer and other manager settings   loligo mon import-keys DUMP, ceph balancer on".to_owned());
-        out.push("  schedules, alert targets   NO backup runs and NO alert is sent until: loligo deploy apply, or loligo mon import-keys DUMP (config-key.json of a backup of the records)".to_owned());
+        out.push("  schedules, alert targets   a steward gives them back from its folder. If those folders are lost too: loligo deploy apply, or loligo mon import-keys DUMP (config-key.json of a backup of the records)".to_owned());
         for line in file_systems(&self.rebuilt.map) {
             out.push(format!("  file system                {line}"));
         }
@@ -165,10 +165,7 @@ impl Report<'_> {
             );
         }
 
-        warn(
-            "the keys of backup stores and of mirroring peers are NOT recovered: add the stores again with their \
-             saved keys, and import new tokens of the peers",
-        );
+        warn("the keys of mirroring peers are NOT recovered: import new tokens of the peers");
     }
 }
 

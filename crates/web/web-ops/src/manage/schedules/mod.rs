@@ -37,6 +37,7 @@ fn describe_job(schedule: &Schedule) -> String {
         Job::Snapshot => "Snapshots".to_owned(),
         Job::Verify => format!("Verify {store}"),
         Job::Prune => format!("Prune {store}"),
+        Job::Drill => format!("Drill from {store}"),
     }
 }
 

@@ -1,0 +1,198 @@
+//! The disks that a cluster lacks, under their former names, and with the snapshots that templates consist of.
+
+use super::{Restorer, disks, exists};
+use crate::jobs::backups::{IMAGE_SNAPSHOT, with_images};
+use crate::jobs::templates::SavedTemplate;
+use anyhow::{Context, ensure};
+use backup::disks::pool;
+use backup::{Backup, Files};
+use backup_core::{Disk, Kind, Node};
+use futures_util::{StreamExt, stream};
+use rados::{Errno, Local, Op, Pool, Rados};
+use rbd::{Header, LocalImage, directory, names};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::sync::Mutex;
+use types::rbd::protection;
+
+/// An xattr of a restored image's header, with the id that the image had when it was saved.
+const RESTORED_FROM: &[u8] = b"loligo.restored_from";
+
+/// The saved snapshots of each image, by its pool and name, and then by their former ids.
+type Snapshots = BTreeMap<(String, String), BTreeMap<u64, (String, Node)>>;
+
+fn snapshots_in<'a>(contents: impl Iterator<Item = &'a Files>) -> Snapshots {
+    let mut snapshots = Snapshots::new();
+    for files in contents {
+        for (name, disk) in SavedTemplate::of(files).snapshots {
+            if let Some(node) = files.nodes.get(&name) {
+                let of_image = snapshots.entry((disk.pool, disk.image)).or_default();
+                of_image.insert(disk.snapshot_id, (disk.snapshot, node.clone()));
+            }
+        }
+    }
+    snapshots
+}
+
+/// True if the image of a disk's name is that disk, or a restored copy of it.
+async fn is_same_image(pool: &Pool<Local>, disk: &Disk) -> anyhow::Result<bool> {
+    let id = directory::id_of(pool, &disk.image).await?;
+    match pool.operate(names::header(&id), Op::read().get_xattr(RESTORED_FROM)).await {
+        _ if id == disk.image_id => Ok(true),
+        Err(Errno::ENODATA) => Ok(false),
+        answer => Ok(answer?.output(0) == disk.image_id.as_bytes()),
+    }
+}
+
+async fn protect(image: &LocalImage, snapshot: &str) -> anyhow::Result<()> {
+    match image.snap_protect(snapshot).await {
+        Ok(()) | Err(Errno::EBUSY) => Ok(()),
+        Err(errno) => Err(errno).with_context(|| format!("cannot protect the snapshot {snapshot}")),
+    }
+}
+
+impl Restorer<'_> {
+    /// Makes `POOL[/NAMESPACE]` unless it is there.
+    pub(super) async fn ensure_pool(&self, spec: &str, application: &str) -> anyhow::Result<()> {
+        let rados = &self.cluster.rados;
+        let (name, namespace) = spec.split_once('/').unwrap_or((spec, ""));
+        if rados.map().pool_by_name(name).is_none() {
+            rados::monitors::create_pool(rados, name, None).await?;
+            let enable = json!({"prefix": "osd pool application enable", "pool": name, "app": application});
+            self.cluster.command(enable).await?;
+        }
+
+        if namespace.is_empty() {
+            return Ok(());
+        }
+        match directory::namespace_create(&pool(rados, name).await?, namespace).await {
+            Ok(()) | Err(Errno::EEXIST) => Ok(()),
+            Err(e) => Err(e.into()),
+        }
+    }
+
+    async fn has_image(&self, disk: &Disk) -> anyhow::Result<bool> {
+        let rados = &self.cluster.rados;
+        let name = disk.pool.split('/').next().unwrap_or_default();
+        Ok(rados.map().pool_by_name(name).is_some()
+            && exists(&pool(rados, &disk.pool).await?, &disk.image).await?)
+    }
+
+    /// `making_pool` lets one disk at a time look for its pool, and make it.
+    async fn missing_disk(
+        &self,
+        kind: Kind,
+        (node, disk): (&Node, &Disk),
+        snapshots: &Snapshots,
+        making_pool: &Mutex<()>,
+    ) -> anyhow::Result<()> {
+        let rados = &self.cluster.rados;
+        let image_spec = format!("{}/{}", disk.pool, disk.image);
+
+        if self.has_image(disk).await? {
+            let pool = pool(rados, &disk.pool).await?;
+            if !self.is_dry_run {
+                // A restore may have been killed while it gave the image its name.
+                backup::replace::resume(&pool, &disk.image, &disk.image).await?;
+            }
+            // The cloud's images have unique names.
+            if kind == Kind::Rbd && !is_same_image(&pool, disk).await? {
+                let advice = "another image has its name: run `loligo backup restore --to` for it";
+                self.report.leave_out(&format_args!("rbd:{image_spec}"), advice);
+            }
+        } else if self.is_dry_run {
+            self.repository.check_disk(node)?;
+            self.report_image(&image_spec, node)?;
+        } else {
+            let turn = making_pool.lock().await;
+            self.ensure_pool(&disk.pool, "rbd").await?;
+            drop(turn);
+
+            let pool = pool(rados, &disk.pool).await?;
+            let own = snapshots.get(&(disk.pool.clone(), disk.image.clone())).into_iter().flatten();
+            let own = Vec::from_iter(own.map(|(_, (name, node))| (name.as_str(), node)));
+            self.repository.restore_with_snapshots(&own, node, disk, &pool, &disk.image).await?;
+
+            let header = names::header(&directory::id_of(&pool, &disk.image).await?);
+            pool.operate(header, Op::write().set_xattr(RESTORED_FROM, disk.image_id.as_bytes())).await?;
+            self.report_image(&image_spec, node)?;
+        }
+
+        if kind == Kind::Image && !self.is_dry_run {
+            let seal = async |images: &[LocalImage]| match images[0].snap_create(IMAGE_SNAPSHOT).await {
+                Ok(()) | Err(Errno::EEXIST) => protect(&images[0], IMAGE_SNAPSHOT).await,
+                Err(errno) => Err(errno.into()),
+            };
+            with_images(rados, [(disk.pool.as_str(), disk.image.as_str())], seal).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets new volumes be cloned from a template's snapshot. Its volume has had its turn.
+    async fn finish_snapshot(&self, disk: &Disk) -> anyhow::Result<()> {
+        let rados = &self.cluster.rados;
+        ensure!(self.has_image(disk).await?, "its volume {} is missing", disk.image);
+
+        let pool = pool(rados, &disk.pool).await?;
+        let header = Header::load(&pool, &directory::id_of(&pool, &disk.image).await?, true).await?;
+        let Ok(snap) = header.user_snap(&disk.snapshot) else {
+            anyhow::bail!("its volume {} exists, and lacks {}", disk.image, disk.snapshot);
+        };
+        if snap.protection == protection::PROTECTED {
+            return Ok(());
+        }
+
+        let protect_it = async |images: &[LocalImage]| protect(&images[0], &disk.snapshot).await;
+        with_images(rados, [(disk.pool.as_str(), disk.image.as_str())], protect_it).await
+    }
+
+    /// Restores the disks of several backups side by side, and gives the failures. A disk that several have
+    /// comes from the first.
+    pub(super) async fn missing_disks<'b>(
+        &self,
+        backups: Vec<&'b Backup>,
+    ) -> Vec<(&'b Backup, anyhow::Error)> {
+        let at_once = self.repository.items_at_once();
+        let reading = stream::iter(&backups).map(|backup| self.repository.files(backup));
+        let read: Vec<_> = reading.buffered(at_once).collect().await;
+
+        let mut failures = Vec::new();
+        let mut contents = Vec::new();
+        let mut seen = BTreeSet::new();
+        for (backup, files) in backups.into_iter().zip(read) {
+            match files {
+                Ok(mut files) => {
+                    files
+                        .manifest
+                        .disks
+                        .retain(|_, disk| seen.insert((disk.pool.clone(), disk.image.clone())));
+                    contents.push((backup, files));
+                }
+                Err(error) => failures.push((backup, error)),
+            }
+        }
+
+        let snapshots = snapshots_in(contents.iter().map(|(_, files)| files));
+        let making_pool = Mutex::new(());
+        let restore = async |(backup, files): &(&'b Backup, Files)| {
+            for disk in disks(files) {
+                if let Err(error) = self.missing_disk(backup.item.kind, disk, &snapshots, &making_pool).await
+                {
+                    return Some((*backup, error));
+                }
+            }
+            None
+        };
+        let results: Vec<_> = stream::iter(&contents).map(&restore).buffer_unordered(at_once).collect().await;
+        failures.extend(results.into_iter().flatten());
+
+        for (backup, files) in contents.iter().filter(|_| !self.is_dry_run) {
+            for disk in SavedTemplate::of(files).snapshots.values() {
+                if let Err(error) = self.finish_snapshot(disk).await {
+                    self.report.leave_out(&backup.item, &format!("{error:#}"));
+                }
+            }
+        }
+        failures
+    }
+}

@@ -1,0 +1,107 @@
+"""`up --restore-from` brings a whole cloud back with its templates, or says what it lacks."""
+
+import json
+import time
+
+import pytest
+
+from harness.backups import SERVERS, Store, User, assert_has, await_next_second, write
+from harness.cloud import IMAGES
+from harness.cluster import loligo, loligo_refuses
+from harness.wait import wait_until
+
+SMALL = "--osds 1 --osd-size 8G"
+TARGET = "iqn.2025-01.com.example:one"
+
+
+def boot(admin, name, **source):
+    [flavor] = admin.ok("GET", "/compute/v2.1/flavors?minRam=64&sort_key=memory_mb&limit=1")["flavors"]
+    made = admin.ok("POST", SERVERS, {"server": {"name": name, "flavorRef": flavor["id"], "networks": "none"} | source})
+    return admin.until("server", made["server"]["id"], "ACTIVE")["id"]
+
+
+def make_template(admin, server, name):
+    image = admin.ok("POST", f"{SERVERS}/{server}/action", {"createImage": {"name": name}})["image_id"]
+    admin.until("server", server, "ACTIVE")
+    return admin.until("image", image, "active")["id"]
+
+
+class Site:
+    """A cloud with two templates of one server. It is saved as a whole, and then that server is saved again."""
+
+    def __init__(self, cluster):
+        cluster.up(SMALL)
+        cluster.configure_cloud("[identity]\npassword_hash_rounds = 4")
+        cluster.up("--cloud --fake-hypervisor --fake-vcpus 16 --fake-memory 16G --empty --steward")
+        admin = User.administrator(cluster.dir)
+        admin.add_flavor()
+
+        volume = admin.new_volume("root")
+        admin.ok("POST", f"{admin.paths['volume']}/{volume}/action", {"os-set_bootable": {"bootable": True}})
+        disk = {"uuid": volume, "source_type": "volume", "destination_type": "volume", "boot_index": 0}
+        self.server = boot(admin, "web", block_device_mapping_v2=[disk])
+        self.root = f"volumes/volume-{volume}"
+
+        self.templates = {}
+        for byte in 1, 2:
+            write(self.root, byte)
+            self.templates[byte] = make_template(admin, self.server, f"template {byte}")
+        write(self.root, 3)
+
+        for pool in "disks", "iscsi":
+            cluster.create_pool(pool, pgs=1)
+        loligo("rbd create -s 8M disks/one")
+        loligo("iscsi export add", TARGET, "disks/one")
+        loligo("iscsi login add", TARGET, "host1")
+        self.exports = loligo("iscsi export list")
+
+        admin.ok("PATCH", f"/identity/v3/users/{admin.user}", {"user": {"name": "ops"}})
+        self.store = Store(cluster.dir / "store", cluster.dir / "store.key")
+        self.store.backup("store add here")
+        self.store.backup("create cloud pool:disks")
+        self.records = self.store.newest("whole cloud")
+
+        await_next_second(time.time())
+        write(self.root, 4)
+        self.late = admin.new_volume("late")
+        self.store.backup("create", f"server:{self.server}", f"volume:{self.late}")
+        cluster.down()
+
+    def restore_flags(self):
+        return [*SMALL.split(), "--fake-hypervisor", "--restore-from", self.store.folder, "--key-file", self.store.key]
+
+
+@pytest.fixture(scope="module")
+def site(module_cluster):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("CEPH_CONF", str(module_cluster.conf))
+        return Site(module_cluster)
+
+
+def test_templates_newer_backups_and_exports_come_back_whatever_the_administrator_is_called(site, own_cluster):
+    new = own_cluster()
+    restore = json.loads(new.up("--json", *site.restore_flags()))["restore"]
+    assert restore["not_restored"] == []
+    assert any(f"volume:{site.late} has the newer backup" in note for note in restore["notes"])
+    assert_has(site.root, 4)
+    assert loligo("iscsi export list") == site.exports
+
+    admin = User.administrator(new.dir)
+    for byte, template in site.templates.items():
+        [root] = admin.images_of(boot(admin, f"from {byte}", imageRef=template))
+        assert_has(root, byte)
+
+
+@pytest.mark.long
+def test_a_named_backup_is_restored_as_of_its_time_and_what_it_lacks_fails_the_command(site, own_cluster):
+    site.store.backup("forget", site.store.newest(site.templates[2]))
+    new = own_cluster()
+    printed = loligo_refuses(1, "incomplete", "up --dir", new.dir, "--steward", "--backup", site.records, *site.restore_flags())
+    assert f"image:{site.templates[2]} is NOT restored" in printed
+    assert f"server:{site.server} has the newer backup" in printed
+    assert_has(site.root, 3)
+
+    [line] = wait_until("the warning", lambda: new.health_checks().get("RESTORE_INCOMPLETE"))
+    assert site.templates[2] in line
+    loligo("backup check --mend")
+    assert User.administrator(new.dir).ok("GET", f"{IMAGES}/{site.templates[2]}")["status"] == "deactivated"

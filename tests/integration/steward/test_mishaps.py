@@ -1,0 +1,116 @@
+"""Backups outlast a killed steward, a full pool, an unreadable file and the loss of all monitors. A stale monitor stops."""
+
+import json
+import os
+import shutil
+from contextlib import closing
+
+import pytest
+
+from harness.backups import NEVER, Store, blocked
+from harness.built import LOLIGO
+from harness.cluster import loligo, loligo_refuses
+from harness.file_system import Mounts
+from harness.process import is_running
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def site(own_cluster):
+    cluster = own_cluster()
+    cluster.up("--osds 1 --osd-size 1G --steward")
+    cluster.create_pool("disks", pgs=1)
+    loligo("rbd create -s 8M disks/one")
+    return cluster
+
+
+@pytest.fixture
+def store(site, tmp_path):
+    store = Store(tmp_path / "store", tmp_path / "key")
+    store.backup("store add here")
+    loligo("schedule add nightly backup pool:disks --store here", *NEVER)
+    return store
+
+
+def test_an_interrupted_run_is_made_up_for(site, store, background):
+    with blocked(store.folder / "config") as is_reached:
+        background.start("run", LOLIGO, "schedule", "run", "nightly")
+        wait_until("the run to open its store", is_reached)
+        site.kill("steward")
+
+    site.up()
+    wait_until("the backup", store.backups)
+    assert "it was interrupted" in site.log("steward")
+
+
+def test_a_run_fails_at_once_on_a_full_pool(site, store):
+    site.ceph("osd pool set-quota disks max_objects 1")
+    wait_until("the pool to be full", lambda: "POOL_FULL" in site.query("health")["checks"])
+    loligo_refuses(1, "the pool disks is full", "schedule run nightly")
+
+
+def test_an_unreadable_file_is_left_out_by_name(site, store, tmp_path):
+    site.up("--fs")
+    [usual] = site.query("fs ls")[0]["data_pools"]
+    site.ceph("osd pool create closed 1")
+    site.ceph("fs add_data_pool cephfs closed")
+    with closing(Mounts(site.dir)) as mounts:
+        root = mounts.mount("mount")
+        (root / "apart").touch()
+        os.setxattr(root / "apart", "ceph.file.layout.pool", b"closed")
+        (root / "apart").write_text("lost")
+        (root / "whole").write_text("kept")
+
+    keyring = tmp_path / "keyring"
+    caps = ["mon", "allow *", "mds", "allow *", "osd", f"allow * pool={usual}"]
+    keyring.write_text(site.ceph("auth get-or-create client.narrow", *caps))
+    store.refuses("is without /apart", "create fs:cephfs:/ --id narrow --keyring", keyring)
+    assert store.restic("dump latest /files/whole") == b"kept"
+
+
+def test_rebuilt_monitors_get_their_settings_back_or_health_says_that_they_are_lost(site, store):
+    def rebuild():
+        site.down()
+        shutil.rmtree(site.dir / "mon/ceph-a/store.db")
+        loligo("mon rebuild --dir", site.dir)
+
+    def schedules():
+        return json.loads(loligo("schedule list --json"))["schedules"]
+
+    loligo("schedule run nightly")
+    before = schedules()
+    rebuild()
+    site.up()
+    assert schedules() == before
+    loligo("schedule run nightly")
+
+    rebuild()
+    (site.dir / "steward/settings.json").unlink()
+    site.up()
+    wait_until("the warning", lambda: "STEWARD_SETTINGS_LOST" in site.query("health")["checks"])
+
+
+def test_a_monitor_whose_store_is_older_than_the_osds_stops(own_cluster, tmp_path):
+    cluster = own_cluster()
+    cluster.up("--osds 1 --osd-size 1G")
+    folder = cluster.dir / "mon/ceph-a/store.db"
+    cluster.kill("mon.a")
+    shutil.copytree(folder, tmp_path / "older")
+    cluster.up()
+
+    for _ in range(10):
+        cluster.ceph("osd set noout")
+        cluster.ceph("osd unset noout")
+    cluster.create_pool("newer", pgs=1)
+    cluster.wait_until_clean()
+
+    cluster.kill("mon.a")
+    shutil.rmtree(folder)
+    shutil.copytree(tmp_path / "older", folder)
+    cluster.start("mon.a")
+    pid = cluster.pid("mon.a")
+    cluster.killed.add("mon.a")
+    wait_until("the monitor to stop", lambda: not is_running(pid))
+    loligo_refuses(1, "older than the OSDs", "mon -i a -c", cluster.conf)
