@@ -81,7 +81,7 @@ def test_a_schedule_takes_and_removes_snapshots_for_their_owner(ann, web, data, 
     assert "2 snapshots made, 2 removed" in loligo("schedule run all")
 
     wait_for("the number of Ann's snapshots", lambda: len(ann.all("snapshot")), 2)
-    [taken] = ann.ok("GET", f"{SERVERS}/{web}/snapshots")["snapshots"]
+    [taken] = ann.ok("GET", f"/compute/servers/{web}/snapshots")["snapshots"]
     assert taken["name"].startswith("scheduled-all-")
 
     write(f"volumes/volume-{data}", 9)

@@ -38,7 +38,7 @@ class Site:
             admin.ok("PUT", f"{NETWORK}/networks/{network['id']}", {"network": {"shared": True}})
 
         # Neither a name nor a tag alone makes a project a drill's.
-        admin.ok("POST", PROJECTS, {"project": {"name": "loligo-drill-1-abc"}})
+        admin.ok("POST", PROJECTS, {"project": {"name": "loligo-drill-1-0123456789abcdef"}})
         admin.ok("PUT", f"{PROJECTS}/{ann.project}/tags/loligo-drill")
 
         self.store = Store(cluster.dir / "store", cluster.dir / "store.key")

@@ -66,7 +66,7 @@ def test_an_unreadable_file_is_left_out_by_name(site, store, tmp_path):
     keyring = tmp_path / "keyring"
     caps = ["mon", "allow *", "mds", "allow *", "osd", f"allow * pool={usual}"]
     keyring.write_text(site.ceph("auth get-or-create client.narrow", *caps))
-    store.refuses("is without /apart", "create fs:cephfs:/ --id narrow --keyring", keyring)
+    store.refuses("is without /apart", "create fs:cephfs:/ -n client.narrow -k", keyring)
     assert store.restic("dump latest /files/whole") == b"kept"
 
 

@@ -15,6 +15,7 @@ pub mod devices;
 pub mod differences;
 pub mod disk_jobs;
 pub mod disk_services;
+pub mod drills;
 pub mod expiry;
 pub mod fs_schedules;
 pub mod keys;

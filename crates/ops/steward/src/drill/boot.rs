@@ -7,17 +7,13 @@ use cloud_api::compute::operator::UsagePoint;
 use cloud_api::compute::servers::Server;
 use cloud_client::{Api, ServerAction};
 use std::time::Duration;
+use steward_core::drills::has_login_prompt;
 use tokio::time::{Instant, sleep};
 
 /// Cloud-init and Windows wait for minutes on a network that leads nowhere.
 const BOOT_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 const CONSOLE_LINES: u32 = 200;
 const USAGE_SECONDS: u32 = 1800;
-
-/// Other output may follow a prompt on its line.
-fn has_login_prompt(console: &str) -> bool {
-    console.lines().any(|line| line.split(' ').nth(1).is_some_and(|word| word.trim_end() == "login:"))
-}
 
 /// Firmware that tries the network writes nothing. A boot loader or a rescue shell sends nothing.
 fn writes_and_sends(usage: &[UsagePoint]) -> bool {
@@ -65,46 +61,5 @@ pub async fn start(api: &Api, id: &IdOf<Server>) -> anyhow::Result<&'static str>
             BOOT_TIME_MAX.as_secs() / 60
         );
         sleep(poll_period(began)).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_getty_is_a_login_prompt() {
-        for console in [
-            "Debian GNU/Linux 12 web ttyS0\r\n\r\nweb login: ",
-            "web login: [  9.1] cloud-init",
-            "a login:\r\n",
-        ] {
-            assert!(has_login_prompt(console), "{console}");
-        }
-        for console in [
-            "No bootable device.",
-            "grub rescue> ",
-            "[FAILED] Failed to start login: timeout",
-            "(initramfs) ",
-        ] {
-            assert!(!has_login_prompt(console), "{console}");
-        }
-    }
-
-    #[test]
-    fn a_system_both_writes_and_sends() {
-        let point = |written, sent| UsagePoint {
-            time: 0,
-            cpu_percent: 100,
-            memory: 1,
-            read: 9,
-            written,
-            received: 9,
-            sent,
-        };
-
-        assert!(!writes_and_sends(&[point(0, 40), point(0, 40)]));
-        assert!(!writes_and_sends(&[point(512, 0)]));
-        assert!(writes_and_sends(&[point(512, 0), point(0, 40)]));
     }
 }

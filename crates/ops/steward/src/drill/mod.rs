@@ -78,7 +78,7 @@ impl Drill<'_> {
         let mut sandbox = None;
         let restore = async {
             let files = self.repository.files(backup).await?;
-            let made = Sandbox::create(self.admin, self.run, backup, &files.manifest.settings).await?;
+            let made = Sandbox::create(self.admin, self.run, &files.manifest.settings).await?;
             self.restore(sandbox.insert(made), backup, files).await
         };
         let restored = self.repository.reading_only(backup, Box::pin(restore)).await;

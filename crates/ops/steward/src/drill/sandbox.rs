@@ -4,7 +4,6 @@ use crate::accounts::{Account, DOMAIN, find_user};
 use crate::cloud::{Inventory, poll_period, text};
 use crate::jobs::Run;
 use anyhow::bail;
-use backup::Backup;
 use cloud_api::IdOf;
 use cloud_api::compute::flavors::Flavor;
 use cloud_api::compute::servers::Server;
@@ -17,11 +16,10 @@ use cloud_api::volume::volumes::Volume;
 use cloud_client::{Api, Error, QuotaService, Resource};
 use serde_json::Value;
 use std::time::Duration;
+use steward_core::drills::{TAG, instant_of, project_name};
 use tokio::time::{Instant, sleep};
 
-/// A sandbox has this tag, and the name `TAG-INSTANT-BACKUP`.
-const TAG: &str = "loligo-drill";
-/// These begin further tags, each with the id of something private that is shared with the project.
+/// These begin tags, each with the id of something private that is shared with the project.
 const FLAVOR_TAG: &str = "flavor=";
 const VOLUME_TYPE_TAG: &str = "volume-type=";
 /// The cloud holds the disks of a killed restore for a minute.
@@ -32,12 +30,6 @@ pub struct Sandbox<'a> {
     project: Project,
     /// That of its run.
     pub at: i64,
-}
-
-/// The instant in a sandbox's name.
-fn instant_of(name: &str) -> Option<i64> {
-    let (at, backup) = name.strip_prefix(TAG)?.strip_prefix('-')?.split_once('-')?;
-    at.parse().ok().filter(|_| !backup.is_empty() && backup.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 fn unless_gone(result: Result<(), Error>) -> Result<(), Error> {
@@ -91,15 +83,12 @@ impl<'a> Sandbox<'a> {
     pub async fn create(
         admin: &'a Api,
         run: &Run,
-        backup: &Backup,
         settings: &Value,
     ) -> anyhow::Result<Sandbox<'a>> {
         let mut tags = private_needs(admin, settings).await?;
         tags.push(TAG.to_owned());
 
-        // Two schedules may try the same backup at the same instant.
-        let name =
-            format!("{TAG}-{}-{}{:08x}", run.at, backup.id.short(), runtime::System::random_u64() as u32);
+        let name = project_name(run.at, runtime::System::random_u64());
         let description = format!("The drill {} deletes this project with all that it has.", run.name);
         let request = ProjectRequest {
             name: name.as_str().into(),
@@ -186,20 +175,5 @@ impl<'a> Sandbox<'a> {
 
         self.share_private(false).await?;
         Ok(unless_gone(self.admin.delete(self.project()).await)?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_project_with_a_similar_name_is_no_sandbox() {
-        assert_eq!(instant_of("loligo-drill-1799000000-5be0a1c700000001"), Some(1_799_000_000));
-        for name in
-            ["loligo-drill", "loligo-drill-2027", "loligo-drill-2027-", "loligo-drill-1-team", "drill-1-a"]
-        {
-            assert_eq!(instant_of(name), None, "{name}");
-        }
     }
 }
