@@ -44,24 +44,25 @@ def other_cluster(name, *flags):
 def a_failed_listing_takes_no_bucket_for_deleted():
     for name in "unlucky", "deleted":
         s3.create_bucket(Bucket=name)
-    loligo("schedule", "add", "nightly", "backup", "cloud", *NEVER, "--keep", "last=2")
+    loligo("schedule", "add", "nightly", "backup", "cloud", *NEVER, "--keep", "last=3")
+    loligo("schedule", "run", "nightly")
     loligo("schedule", "run", "nightly")
     s3.delete_bucket(Bucket="deleted")
     loligo("schedule", "run", "nightly")
-    # It is now as if the second run had failed to save this bucket.
-    first, second = backups("bucket:unlucky")
-    loligo("backup", "forget", second)
+    # It is now as if the third run had failed to save this bucket.
+    first, _, third = backups("bucket:unlucky")
+    loligo("backup", "forget", third)
 
     loligo("rados", "-p", "s3", "setomapval", "registry", "bucket damaged", "no JSON")
     assert "the buckets: " in loligo("schedule", "run", "nightly", code=1)
     loligo("rados", "-p", "s3", "rmomapkey", "registry", "bucket damaged")
-    assert first in backups("bucket:unlucky"), "its only backup has expired"
-    assert backups("bucket:deleted")
+    assert first in backups("bucket:unlucky"), "its backup has expired with its run"
+    _, last = backups("bucket:deleted")
     records = loligo("backup", "dump", "cloud", "manifest.json")
     same(("unlucky" in records, "deleted" in records), (True, False))
 
     loligo("schedule", "run", "nightly")
-    same(backups("bucket:deleted"), [])
+    same(backups("bucket:deleted"), [last])
     loligo("schedule", "remove", "nightly")
     s3.delete_bucket(Bucket="unlucky")
 

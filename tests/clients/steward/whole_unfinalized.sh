@@ -22,7 +22,7 @@ say "before the upgrade is finalized"
 expect_fail 1 'level 4' schedule
 expect_fail 1 'level 4' backup create fs:cephfs:/
 expect_fail 1 'level 4' backup create storage
-backup create cloud | grep 'need format level 4'
+expect_fail 1 'need format level 4' backup create cloud
 same "$(trees)" 0 "the backups of buckets and file systems"
 
 say "and after"
