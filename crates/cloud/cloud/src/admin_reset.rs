@@ -1,19 +1,18 @@
 //! A new password for the administrator, who is made anew if need be: `loligo cloud reset-password`, and
 //! `loligo cloud restore --new-password`.
 
-use crate::admin::{self, Operation};
 use crate::bootstrap::{self, NewPassword};
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::random::random;
 use crate::shell::Shell;
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use cloud_core::identity::administrators::{AdminLogin, AdminReset};
 use cloud_core::members::{self, Command};
 use cloud_core::{Cloud, Options};
 use levels::CloudLevel;
-use raft_group::store::{self, Held};
+use raft_group::store;
 use replica::{Batch, Machine, Stored};
-use runtime::{System, say};
+use runtime::System;
 use std::net::SocketAddr;
 use std::path::Path;
 use tls_core::api::Roots;
@@ -84,7 +83,7 @@ pub async fn in_member(dir: &Path, listen: SocketAddr, shell: &Shell) -> anyhow:
 }
 
 /// The change goes past the log, so other members would never learn of it.
-fn in_stopped_member(dir: &Path) -> anyhow::Result<AdminLogin> {
+pub fn in_stopped_member(dir: &Path) -> anyhow::Result<AdminLogin> {
     let file = MemberFile::load(dir)?;
     ensure!(file.members.len() <= 1, "the cloud has several members: run the command at one that runs");
 
@@ -99,14 +98,4 @@ fn in_stopped_member(dir: &Path) -> anyhow::Result<AdminLogin> {
     }
     store::amend(&db, &batch, None)?;
     Ok(login)
-}
-
-/// `loligo cloud reset-password`.
-pub fn run(dir: &Path) -> anyhow::Result<()> {
-    let login: AdminLogin = match store::inspect(dir, Cloud::NEWEST_LEVEL) {
-        Held::InUse => admin::call(dir, &Operation::ResetAdmin)?,
-        Held::State => in_stopped_member(dir)?,
-        Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
-    };
-    Ok(say::line(&format!("the new password of {} is in {}", login.user, dir.join("openrc").display()))?)
 }

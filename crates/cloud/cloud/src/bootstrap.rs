@@ -4,7 +4,6 @@
 //! the same secret and a new password.
 
 use crate::backends::{Definitions, ini};
-use crate::host_settings::cpu_choice;
 use crate::random::random;
 use crate::{folder, passwords};
 use anyhow::{Context, ensure};
@@ -17,6 +16,7 @@ use cloud_core::identity::administrators::AdminLogin;
 use cloud_core::members::Secrets;
 use cloud_core::storage::Owner;
 use cloud_core::{Cloud, HostFailure, Options};
+use host_state::cpu::{BadCpuChoice, CPU_KEYS, CpuChoice};
 use raft_group::store;
 use runtime::{System, write_secret};
 use std::fs;
@@ -41,6 +41,20 @@ pub fn secret(dir: &Path) -> anyhow::Result<Secrets> {
 
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     Secrets::parse(&text).with_context(|| format!("{} holds no secret", path.display()))
+}
+
+/// The choice in a file's `[libvirt]`, if it has one. The case of sections and keys does not count.
+fn cpu_choice(file: &ConfFile) -> Result<Option<CpuChoice>, BadCpuChoice> {
+    let get = |key: &str| {
+        let sections = file.sections.iter().filter(|(name, _)| name.eq_ignore_ascii_case("libvirt"));
+        let mut values = sections.flat_map(|(_, values)| values).filter(|(_, value)| !value.is_empty());
+        values.find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
+    };
+
+    let [mode, models, flags] = CPU_KEYS.map(get);
+    let values = [mode, models.or(get(ini::OLD_MODELS_KEY)), flags];
+    let is_set = values.iter().any(Option::is_some);
+    is_set.then(|| CpuChoice::parse(values.map(Option::unwrap_or_default))).transpose()
 }
 
 /// `cloud.conf`: options with the names that stock's `keystone.conf`, `neutron.conf` and `ml2_conf.ini` have,

@@ -214,7 +214,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         Command::Restore { file, new_password, output, folder } => {
             restore(&folder.dir, &file, new_password, output)
         }
-        Command::ResetPassword => admin_reset::run(&member()?),
+        Command::ResetPassword => reset_password(&member()?),
         Command::IssueCredential { openrc, passcode } => {
             runtime::block_on(admin_credential::issue(&dir.openrc(openrc.as_deref()), passcode))
         }
@@ -401,6 +401,15 @@ fn check_stopped(dir: &Path) -> anyhow::Result<()> {
         Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
         Held::State => Ok(()),
     }
+}
+
+fn reset_password(dir: &Path) -> anyhow::Result<()> {
+    let login = match store::inspect(dir, Cloud::NEWEST_LEVEL) {
+        Held::InUse => call(dir, &Operation::ResetAdmin)?,
+        Held::State => admin_reset::in_stopped_member(dir)?,
+        Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
+    };
+    Ok(say::line(&format!("the new password of {} is in {}", login.user, dir.join("openrc").display()))?)
 }
 
 fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {

@@ -1,31 +1,14 @@
-//! The operator's settings for compute hosts: `loligo cloud cpu`, `loligo cloud host reserve`, and the CPU
-//! model in `cloud.conf`.
+//! The operator's settings for compute hosts: `loligo cloud cpu` and `loligo cloud host reserve`.
 
 use crate::admin::{Operation, call};
-use crate::backends::ini::OLD_MODELS_KEY;
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use cloud_core::compute::{HostSettings, HostsReport};
 use cmdline::Output;
-use host_state::cpu::{BadCpuChoice, CPU_KEYS, CpuChoice, CpuReport};
+use host_state::cpu::{CpuChoice, CpuReport};
 use runtime::say;
 use serde_json::json;
 use std::path::Path;
-use types::conf::ConfFile;
-
-/// The choice in a file's `[libvirt]`, if it has one. The case of sections and keys does not count.
-pub fn cpu_choice(file: &ConfFile) -> Result<Option<CpuChoice>, BadCpuChoice> {
-    let get = |key: &str| {
-        let sections = file.sections.iter().filter(|(name, _)| name.eq_ignore_ascii_case("libvirt"));
-        let mut values = sections.flat_map(|(_, values)| values).filter(|(_, value)| !value.is_empty());
-        values.find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
-    };
-
-    let [mode, models, flags] = CPU_KEYS.map(get);
-    let values = [mode, models.or(get(OLD_MODELS_KEY)), flags];
-    let is_set = values.iter().any(Option::is_some);
-    is_set.then(|| CpuChoice::parse(values.map(Option::unwrap_or_default))).transpose()
-}
 
 #[derive(Subcommand)]
 pub enum CpuCommand {

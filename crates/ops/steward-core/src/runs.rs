@@ -1,8 +1,8 @@
 //! [`Runs`]: the runs of one schedule.
 //!
 //! A run is stored as begun before it begins, and is never begun again. One that a steward finds begun, and
-//! does not have under way, is reported as interrupted. Another run then takes its place, but only once, since
-//! the job itself may be what ends the steward.
+//! does not have under way, is reported as interrupted. Another run then takes its place, but only once,
+//! since the job itself may be what ends the steward.
 
 use crate::{Check, Job, Schedule};
 use schedule::{Cursor, Event, TimeZone, timestamp};

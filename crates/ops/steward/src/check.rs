@@ -1,7 +1,7 @@
 //! `loligo backup check`: what the cloud's records and its pools disagree on.
 
 use crate::Cluster;
-use crate::cloud::{self, Disk, Inventory, Resource};
+use crate::cloud::{self, Disk, Inventory, Resource, owner_id};
 use crate::drill::hide_sandboxes;
 use crate::jobs::backups::with_images;
 use crate::jobs::templates;
@@ -84,15 +84,6 @@ pub const RETURNING: &str = ".returning";
 fn returning_to(name: &str) -> Option<&str> {
     let label = name.strip_suffix(RETURNING)?;
     Some(label.strip_suffix(".deleted").unwrap_or(label))
-}
-
-/// The id in the name of an image that the cloud has made. Others' images are not its business.
-pub fn owner_id(image: &str) -> Option<&str> {
-    let name = image.strip_prefix("volume-").unwrap_or(image);
-    let (id, rest) = name.split_at_checked(36)?;
-    let is_uuid = id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-        && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
-    (is_uuid && (rest.is_empty() || rest.starts_with("_disk"))).then_some(id)
 }
 
 /// A pool's images, with their ids. In the middle of a swap, a disk is listed under its new image's name.

@@ -97,6 +97,15 @@ pub fn volume<'a>(api: &'a Api, id: &IdOf<Volume>) -> Call<'a, Volume> {
     api.show(id).in_microversion(Microversion::Volume(64))
 }
 
+/// The id in the name of an image that the cloud has made. Others' images are not its business.
+pub fn owner_id(image: &str) -> Option<&str> {
+    let name = image.strip_prefix("volume-").unwrap_or(image);
+    let (id, rest) = name.split_at_checked(36)?;
+    let is_uuid = id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
+    (is_uuid && (rest.is_empty() || rest.starts_with("_disk"))).then_some(id)
+}
+
 /// A text field, or nothing.
 pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()

@@ -1,7 +1,8 @@
 //! Snapshots that the cloud's records list, and that their disks lack.
 //!
-//! A backup has only the snapshots of templates, but its records list all. `restore-all` runs before the restored cloud does,
-//! so it leaves a key at the monitors, and the snapshots' records go when the stewards join that cloud.
+//! A backup has only the snapshots of templates, but its records list all. `restore-all` runs before the
+//! restored cloud does, so it leaves a key at the monitors, and the snapshots' records go when the stewards
+//! join that cloud.
 
 use crate::Cluster;
 use crate::cloud::{Disk, Inventory, Resource};

@@ -11,8 +11,8 @@ use cloud_api::network::ports::Port;
 use cloud_client::{Api, SubnetSpec};
 use serde_json::{Value, json};
 
-/// Makes the networks, and moves the ports in a backup's settings there. Of a port only its MAC address stays,
-/// since guests find their cards by that.
+/// Makes the networks, and moves the ports in a backup's settings there. Of a port only its MAC address
+/// stays, since guests find their cards by that.
 pub async fn replace_networks(user: &Api, settings: &mut Value) -> anyhow::Result<()> {
     let mut ports = Vec::new();
     for (number, saved) in items(&settings["ports"]).iter().enumerate() {

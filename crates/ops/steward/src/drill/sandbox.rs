@@ -80,11 +80,7 @@ impl<'a> Sandbox<'a> {
     }
 
     /// Makes the project, with one request. `settings` are those of the backup.
-    pub async fn create(
-        admin: &'a Api,
-        run: &Run,
-        settings: &Value,
-    ) -> anyhow::Result<Sandbox<'a>> {
+    pub async fn create(admin: &'a Api, run: &Run, settings: &Value) -> anyhow::Result<Sandbox<'a>> {
         let mut tags = private_needs(admin, settings).await?;
         tags.push(TAG.to_owned());
 

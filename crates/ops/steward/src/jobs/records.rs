@@ -54,7 +54,7 @@ pub async fn of_nfs(cluster: &Cluster) -> anyhow::Result<Option<Bytes>> {
 
 /// The same for [`ISCSI_FILE`].
 pub async fn of_iscsi(cluster: &Cluster) -> anyhow::Result<Option<Bytes>> {
-    let read = backup::iscsi::read(&cluster.rados, |image| crate::check::owner_id(image).is_some());
+    let read = backup::iscsi::read(&cluster.rados, |image| cloud::owner_id(image).is_some());
     let exports =
         tokio::time::timeout(OSD_TIMEOUT, read).await.context("the pool iscsi does not answer")??;
     Ok(if exports.is_empty() { None } else { Some(serde_json::to_vec_pretty(&exports)?.into()) })

@@ -8,6 +8,7 @@ use crate::cloud::{self, Disk, Inventory, Resource};
 use crate::drill::hide_sandboxes;
 use anyhow::{Context, anyhow};
 use backup::disks::pool;
+use backup::{Backup, Repository};
 use backup_core::{Item, Kind};
 use cloud_api::compute::operator::Frozen;
 use cloud_client::Api;
@@ -186,6 +187,31 @@ impl Selection {
         }
 
         Ok(selection)
+    }
+
+    /// Saves each template, and returns the bytes that it read. One's failure holds no other up.
+    pub async fn save_templates(
+        &self,
+        run: &Run,
+        cluster: &Cluster,
+        repository: &Repository,
+        newest: &BTreeMap<&Item, &Backup>,
+        summary: &mut RunSummary,
+    ) -> u64 {
+        let mut bytes_read = 0;
+        let mut failures = Vec::new();
+        for (item, template) in &self.templates {
+            match template.save(item, run, cluster, repository, newest.get(item).copied()).await {
+                Ok(bytes) => {
+                    summary.made += 1;
+                    bytes_read += bytes;
+                }
+                Err(error) => failures.push((item, error)),
+            }
+        }
+
+        self.report(failures, summary).await;
+        bytes_read
     }
 
     /// All that a restore of this run must bring back.

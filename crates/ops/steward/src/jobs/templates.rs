@@ -4,7 +4,7 @@
 //! They are described in its settings, and not as its disks: an earlier release would take a disk for the
 //! volume's present content.
 
-use super::{Run, RunSummary};
+use super::Run;
 use crate::Cluster;
 use crate::cloud::{Disk, Inventory, Resource};
 use anyhow::Context;
@@ -82,7 +82,7 @@ impl Template {
     }
 
     /// Returns the bytes that it read. `last` is its newest earlier backup.
-    async fn save(
+    pub async fn save(
         &self,
         item: &Item,
         run: &Run,
@@ -121,32 +121,5 @@ impl Template {
         let tags = [("schedule", run.name.as_str()), ("name", self.name.as_str())];
         repository.commit(&cluster.fsid(), item, run.at, &tags, files).await?;
         Ok(bytes_read)
-    }
-}
-
-impl super::selection::Selection {
-    /// Saves each template, and returns the bytes that it read. One's failure holds no other up.
-    pub async fn save_templates(
-        &self,
-        run: &Run,
-        cluster: &Cluster,
-        repository: &Repository,
-        newest: &BTreeMap<&Item, &Backup>,
-        summary: &mut RunSummary,
-    ) -> u64 {
-        let mut bytes_read = 0;
-        let mut failures = Vec::new();
-        for (item, template) in &self.templates {
-            match template.save(item, run, cluster, repository, newest.get(item).copied()).await {
-                Ok(bytes) => {
-                    summary.made += 1;
-                    bytes_read += bytes;
-                }
-                Err(error) => failures.push((item, error)),
-            }
-        }
-
-        self.report(failures, summary).await;
-        bytes_read
     }
 }

@@ -1,4 +1,4 @@
-//! The disks that a cluster lacks, under their former names, and with the snapshots that templates consist of.
+//! The disks that a cluster lacks, under their former names, and with the snapshots of templates.
 
 use super::{Restorer, disks, exists};
 use crate::jobs::backups::{IMAGE_SNAPSHOT, with_images};
