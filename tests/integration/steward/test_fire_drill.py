@@ -36,7 +36,9 @@ class Site:
         admin = User.administrator(cluster.dir)
         admin.add_flavor()
 
-        volume = admin.new_volume("root")
+        # A backup cuts a disk of this size into parts.
+        made = admin.ok("POST", admin.paths["volume"], {"volume": {"size": 65, "name": "root"}})["volume"]
+        volume = admin.until("volume", made["id"], "available")["id"]
         admin.ok("POST", f"{admin.paths['volume']}/{volume}/action", {"os-set_bootable": {"bootable": True}})
         disk = {"uuid": volume, "source_type": "volume", "destination_type": "volume", "boot_index": 0}
         self.server = boot(admin, "web", block_device_mapping_v2=[disk])

@@ -109,4 +109,9 @@ impl Manifest {
     pub const FORMAT: u32 = 1;
     /// Of a backup with a disk that is [cut into parts](crate::parts). A later one is refused.
     pub const FORMAT_WITH_PARTS: u32 = 2;
+
+    /// True for the file of a disk, or of one of a template's snapshots.
+    pub fn is_disk(&self, name: &str) -> bool {
+        self.disks.contains_key(name) || self.settings["snapshots"].get(name).is_some()
+    }
 }

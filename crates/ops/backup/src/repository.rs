@@ -414,7 +414,7 @@ impl Repository {
     pub async fn files(&self, backup: &Backup) -> anyhow::Result<Files> {
         let mut files = self.outline(backup).await?;
         for (name, node) in &mut files.nodes {
-            if files.manifest.disks.contains_key(name) {
+            if files.manifest.is_disk(name) {
                 Box::pin(self.join_parts(node, backup.time())).await?;
             }
         }
@@ -446,8 +446,7 @@ impl Repository {
         let Files { manifest, mut nodes } = files;
         let bytes: u64 = nodes.values().map(|node| node.size).sum();
 
-        let is_cut = |name: &String| nodes.get(name).is_some_and(|node| node.subtree.is_some());
-        let has_parts = manifest.disks.keys().any(is_cut);
+        let has_parts = nodes.iter().any(|(name, node)| node.subtree.is_some() && manifest.is_disk(name));
         let format = if has_parts { Manifest::FORMAT_WITH_PARTS } else { Manifest::FORMAT };
         let manifest = serde_json::to_vec_pretty(&Manifest { format, ..manifest })?;
         let manifest_node = self.put_bytes(Manifest::FILE, time, manifest.into()).await?;

@@ -44,6 +44,9 @@ impl<'a> Everything<'a> {
             None => None,
         };
         let records = whole_run(&all, named.as_ref())?;
+        if is_dry_run {
+            repository.list_all_packs();
+        }
 
         let restorer = Restorer { repository, cluster: &cluster, is_dry_run, report };
         let restore = repository.reading(restorer.whole(&all, records, self.until, self.deployed));

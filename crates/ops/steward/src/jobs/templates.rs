@@ -92,7 +92,7 @@ impl Template {
     ) -> anyhow::Result<u64> {
         // If the last backup cannot be read, this one only takes longer.
         let earlier = match last {
-            Some(last) => repository.files(last).await.unwrap_or_default(),
+            Some(last) => repository.outline(last).await.unwrap_or_default(),
             None => Files::default(),
         };
         let earlier_disks = SavedTemplate::of(&earlier).snapshots;
