@@ -95,6 +95,19 @@ pub fn translate(saved: &Machine, now: &Counterparts) -> Machine {
     }
 }
 
+/// A new server's machine, with its disks in the order and under the names that an older backup has.
+pub fn with_layout(mut present: Machine, guessed: &Machine) -> Machine {
+    let place = |drive: &Drive| guessed.disks.iter().position(|saved| saved.source == drive.source);
+
+    present.disks.sort_by_key(|drive| place(drive).unwrap_or(usize::MAX));
+    for drive in &mut present.disks {
+        if let Some(place) = place(drive) {
+            drive.device.clone_from(&guessed.disks[place].device);
+        }
+    }
+    present
+}
+
 async fn await_idle(api: &Api, server: &IdOf<Server>) -> anyhow::Result<()> {
     let began = Instant::now();
     let is_busy = |shown: Server| shown.details.is_some_and(|details| details.task_state.is_some());

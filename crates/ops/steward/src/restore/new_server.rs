@@ -306,6 +306,14 @@ impl<'a> ServerPlan<'a> {
                 "the backup is of release 0.5 or earlier: the order of the cards and the buses of the disks are \
                  guessed, and a TPM and the UEFI variables begin empty",
             );
+
+            // The cloud has put the swap disk before all volumes.
+            if let Some(present) = saved::read_machine(self.admin, &id).await?.filter(|_| self.is_level_4) {
+                let ordered = machine::with_layout(present, &machine::translate(machine, &now));
+                if let Err(refusal) = machine::set(self.admin, &id, &ordered).await? {
+                    observer.leave_out("the order of the server's disks", &refusal.message);
+                }
+            }
         } else if self.is_level_4 {
             let outcome = machine::set(self.admin, &id, &machine::translate(machine, &now)).await?;
             machine::explain(audit, saved_id, outcome);
