@@ -133,6 +133,8 @@ class Site(Side):
 
         if method != "GET" and service in VERSIONS:
             self.settle()
+        if method == "DELETE" and "/os-interface/" in path:
+            wait_for("the card to go", self.leaving_cards, [])
         return Answer(str(status), results=facts.results(content) if call.result else {})
 
     def servers(self) -> list[Json]:
@@ -145,6 +147,11 @@ class Site(Side):
         """Those of the seed's projects and of the administrator's."""
         projects = "&".join(f"project_id={user.project}" for user in self.users.values())
         return self.ask("network", "GET", f"/ports?{projects}")["ports"]
+
+    def leaving_cards(self) -> list[str]:
+        """No API shows them. A suspended guest keeps its card until it is resumed."""
+        servers = [server for server in self.as_agent("GET", "state")["servers"] if not server.get("is_suspended")]
+        return [port["id"] for server in servers for port in server["ports"] if port["leaves"]]
 
     def settle(self) -> None:
         def busy() -> list[str]:
