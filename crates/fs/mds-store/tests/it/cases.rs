@@ -8,6 +8,7 @@ use fs_types::stored::{JournalHeader, read_entry, write_entry};
 use fs_types::{ClientRange, FileType, Frag, Ino, Layout};
 use mds_store::{DamageKind, Failure, Limits, Output, ScrubOptions, Store};
 use rados_core::{Ask, Object, Op};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{PoolId, SnapId};
 
@@ -60,22 +61,26 @@ fn fill(lab: &mut Lab, dir: Ino, count: usize) -> Vec<Ino> {
 
 #[test]
 fn a_scan_of_the_strays_reaches_all_although_it_is_asked_for_again_and_again() {
-    let mut lab = Lab::new(1, Limits { cache_bytes: 1, ..Limits::default() });
-    let mut unseen = Vec::new();
-    for name in (0..40).map(|n| n.to_string()) {
-        unseen.push(lab.create(Ino::ROOT, &name, FileType::File));
+    // More than one step of a scan takes.
+    let mut lab = lab();
+    let mut unseen = BTreeSet::new();
+    for name in (0..5500).map(|n| n.to_string()) {
+        unseen.insert(lab.create(Ino::ROOT, &name, FileType::File));
         lab.unlink(Ino::ROOT, &name);
     }
-    lab.trim();
+    lab.sync();
     lab.notices.clear();
 
-    for _ in 0..1000 {
+    for _ in 0..30 {
         lab.store.scan_strays();
         lab.advance();
     }
-    unseen
-        .retain(|ino| !lab.notices.iter().any(|notice| matches!(notice, Output::Stray(seen) if seen == ino)));
-    assert_eq!(unseen, []);
+    for notice in &lab.notices {
+        if let Output::Stray(ino) = notice {
+            unseen.remove(ino);
+        }
+    }
+    assert_eq!(unseen.len(), 0);
 }
 
 #[test]
