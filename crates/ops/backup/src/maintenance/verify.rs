@@ -63,9 +63,8 @@ impl Repository {
         let done = position.last;
         let total = self.index.borrow().totals().packs as usize;
         let packs = self.index.borrow().packs(done.unwrap_or_default(), Id([0xff; 32]));
-        let unread = packs
-            .map(|pack| pack.map(|(id, _)| id))
-            .filter(|id| id.as_ref().ok() != done.as_ref() || id.is_err());
+        let is_done = |id: &std::io::Result<Id>| id.as_ref().is_ok_and(|id| Some(*id) == done);
+        let unread = packs.map(|pack| pack.map(|(id, _)| id)).skip_while(is_done);
 
         // Somebody may have put a bad pack right since the interruption.
         let suspects = Vec::from_iter(position.bad.keys().copied());

@@ -6,11 +6,11 @@ use crate::repository::{DATA, INDEX, SNAPSHOTS, path};
 use anyhow::ensure;
 use backup_core::survey::SAMPLE_PACKS;
 use backup_core::{Blob, BlobKind, Id, IndexFile, Pack};
-use futures_util::FutureExt;
-use std::cell::Cell;
+use std::cell::OnceCell;
 use std::fs;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// Indexes packs that no backup needs, and gives their files. Those have only the right length.
 async fn add_packs(site: &Site, count: u64) -> Vec<PathBuf> {
@@ -189,29 +189,29 @@ async fn an_interrupted_verification_goes_on_and_remembers_what_it_has_found() {
 
 #[tokio::test]
 async fn pruning_goes_on_beside_a_verification_and_is_no_damage() {
-    let site = Site::new();
-    let pruner = site.open().await;
-    let kept = save(&pruner, &["a"]).await.unwrap();
-    pruner.forget(save(&pruner, &["b", "c", "d", "e"]).await.unwrap().id).await.unwrap();
-
+    let site = Arc::new(Site::new());
     let mut verifier = site.open().await;
-    verifier.store.limits.connections = Some(1.try_into().unwrap());
-    let has_begun = Rc::new(Cell::new(false));
-    let begun = has_begun.clone();
+    let kept = save(&verifier, &["a"]).await.unwrap();
+    verifier.forget(save(&verifier, &["b", "c", "d", "e"]).await.unwrap().id).await.unwrap();
+
+    // The verification stands still at its first pack, while another thread prunes.
+    let freed = Rc::new(OnceCell::new());
+    let result = freed.clone();
+    let other = site.clone();
     verifier.store.on_read = Rc::new(move |read| {
-        begun.set(begun.get() || read.starts_with(DATA) && !read.ends_with('*'));
+        let prune = || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let pruner = runtime.block_on(Repository::open(other.store(), &other.password)).unwrap();
+            runtime.block_on(pruner.prune_unless_busy()).unwrap()
+        };
+        if read.starts_with(DATA) && !read.ends_with('*') {
+            result.get_or_init(|| std::thread::scope(|scope| scope.spawn(prune).join().unwrap()));
+        }
         Ok(())
     });
 
-    // The verification stands still at its first pack, until it is polled again.
-    let mut verifying = Box::pin(verifier.verify());
-    while !has_begun.get() {
-        assert!(verifying.as_mut().now_or_never().is_none());
-        tokio::task::yield_now().await;
-    }
-    assert!(pruner.prune_unless_busy().await.unwrap() > Some(0));
-
-    let findings = verifying.await.unwrap();
+    let findings = verifier.verify().await.unwrap();
+    assert!(freed.get().unwrap() > &Some(0));
     assert!(findings.damage.is_empty(), "{findings:?}");
     assert!(findings.hurt.is_empty(), "{findings:?}");
     assert_whole(&verifier, &kept).await;
