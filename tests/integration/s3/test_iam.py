@@ -166,6 +166,13 @@ def test_what_no_user_can_have_is_listed_as_empty(iam, name):
     refused("NoSuchEntity", iam.list_mfa_devices, UserName=f"{name}-absent")
 
 
+def test_a_description_is_limited_in_characters(iam, role, name):
+    iam.update_role_description(RoleName=name, Description="é" * 1000)
+    assert iam.get_role(RoleName=name)["Role"]["Description"] == "é" * 1000
+
+    refused("ValidationError", iam.update_role_description, RoleName=name, Description="é" * 1001)
+
+
 def test_minios_placeholder_for_a_role_gives_the_senders_rights(bucket):
     answer = service_client("sts").assume_role(RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="any")
     client(keys=session_keys(answer)).head_bucket(Bucket=bucket)
