@@ -2,6 +2,7 @@
 
 use crate::policy as rule;
 use cloud_api::Success;
+use cloud_api::volume::services::{ResourceFilterList, ResourceFilters, VolumeExtension, VolumeExtensions};
 use cloud_api::volume::volumes::ClusterList;
 use cloud_api::volume::volumes::{Zone, ZoneState, Zones};
 use cloud_state::{Ctx, Halt, Reply, State};
@@ -49,7 +50,7 @@ pub fn zones(_: &Ctx<'_>, state: &State) -> Result<Success<Zones>, Halt> {
 }
 
 /// `GET /v3/{project_id}/extensions`: those that clients look for.
-pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
+pub fn extensions(_: &Ctx<'_>, _: &State) -> Result<Success<VolumeExtensions>, Halt> {
     const ALL: &[(&str, &str, &str)] = &[
         ("VolumeImageMetadata", "os-vol-image-meta", "Volumes show what their images were."),
         ("UsedLimits", "os-used-limits", "Limits show what is used."),
@@ -86,15 +87,18 @@ pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
         ),
     ];
 
-    let one = |(name, alias, description): &(&str, &str, &str)| {
-        let updated = "2013-10-03T00:00:00+00:00";
-        json!({"name": name, "alias": alias, "description": description, "updated": updated, "links": []})
+    let one = |&(name, alias, description): &(&str, &str, &str)| VolumeExtension {
+        name: name.to_owned(),
+        alias: alias.to_owned(),
+        description: description.to_owned(),
+        updated: "2013-10-03T00:00:00+00:00".to_owned(),
+        links: Vec::new(),
     };
-    Ok(Answer::json(200, &json!({"extensions": ALL.iter().map(one).collect::<Vec<_>>()})))
+    Ok(Success::new(VolumeExtensions { extensions: ALL.iter().map(one).collect() }))
 }
 
 /// `GET /v3/{project_id}/resource_filters`.
-pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
+pub fn filters(ctx: &Ctx<'_>, _: &State) -> Result<Success<ResourceFilterList>, Halt> {
     const ALL: &[(&str, &str)] = &[
         (
             "volume",
@@ -112,9 +116,11 @@ pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
 
     let wanted = ctx.request.query("resource").filter(|r| !r.is_empty());
     let all = ALL.iter().filter(|(resource, _)| wanted.as_deref().is_none_or(|w| w == *resource));
-    let all = all
-        .map(|(resource, keys)| json!({"resource": resource, "filters": keys.split(' ').collect::<Value>()}));
-    Ok(Answer::json(200, &json!({"resource_filters": all.collect::<Value>()})))
+    let all = all.map(|&(resource, keys)| ResourceFilters {
+        resource: resource.to_owned(),
+        filters: keys.split(' ').map(str::to_owned).collect(),
+    });
+    Ok(Success::new(ResourceFilterList { resource_filters: all.collect() }))
 }
 
 /// `GET /v3/{project_id}/clusters`, with or without `/detail`. Each backend is a service of its own.

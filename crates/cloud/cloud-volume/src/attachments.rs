@@ -3,16 +3,20 @@
 //! An attachment that the compute service made belongs to it: the server has the disk open, and a user who
 //! ended it here could give the volume to somebody else meanwhile (CVE-2023-2088).
 
-use crate::common::{answer_list, body, listable, lost, whole};
+use crate::common::{CountedPage, body, counted_page, listable, lost, whole};
 use crate::scheduler::secret_for_nova;
 use crate::{encryption, exports, find, policy as rule, writers};
+use cloud_api::Success;
+use cloud_api::volume::attachments::{
+    AttachmentDetails, AttachmentResponse, AttachmentSummaries, AttachmentSummary, Attachments,
+};
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentStatus, AttachmentsBy, Metadata, Status, Tables, Volume};
 use cloud_state::{Ctx, Halt, LocalState, Owned, Reply, State, Timestamp, ToChange, rights};
 use http_core::{Answer, Fault, Fields, Form};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// A new attachment waits so long for the iSCSI gateways. It is less than a request may wait.
@@ -130,17 +134,27 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Attachment, Fault> {
     found.ok_or_else(|| lost("Volume attachment could not be found with filter: attachment_id =", id))
 }
 
-fn short_json(a: &Attachment) -> Value {
-    json!({"id": a.id, "status": a.status, "instance": a.server, "volume_id": a.volume})
+fn summary(a: &Attachment) -> AttachmentSummary {
+    AttachmentSummary {
+        id: a.id.clone(),
+        status: a.status.word().to_owned(),
+        instance: a.server.clone(),
+        volume_id: a.volume.as_str().into(),
+    }
 }
 
-fn json(a: &Attachment, connection: Value) -> Value {
-    // (Empty text, and the word null, stand for what is not there.)
-    json!({"attachment": {
-        "id": a.id, "status": a.status, "instance": a.server, "volume_id": a.volume,
-        "attached_at": a.attached.map_or(String::new(), |t| t.micros()), "detached_at": "",
-        "attach_mode": a.mode.as_deref().unwrap_or("null"), "connection_info": connection,
-    }})
+fn view(a: &Attachment, connection: Option<Value>) -> AttachmentDetails {
+    AttachmentDetails {
+        summary: summary(a),
+        attached_at: a.attached.map_or(String::new(), |t| t.micros()),
+        detached_at: String::new(),
+        attach_mode: a.mode.as_deref().unwrap_or("null").to_owned(),
+        connection_info: connection.unwrap_or_else(|| json!({})),
+    }
+}
+
+fn shown(a: &Attachment, connection: Option<Value>) -> Success<AttachmentResponse> {
+    Success::new(AttachmentResponse { attachment: view(a, connection) })
 }
 
 fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Attachment>, Fault> {
@@ -148,23 +162,26 @@ fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Attachme
 }
 
 /// `GET /v3/{project_id}/attachments`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, state, "attachments", "Volume attachment", listed(ctx, state)?, short_json)
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<AttachmentSummaries>, Halt> {
+    let CountedPage { items, links, count } =
+        counted_page(ctx, state, "Volume attachment", &listed(ctx, state)?, summary)?;
+    Ok(Success::new(AttachmentSummaries { attachments: items, links, count }))
 }
 
 /// `GET /v3/{project_id}/attachments/detail`.
-pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let show = |a: &Attachment| json(a, json!({}))["attachment"].take();
-    answer_list(ctx, state, "attachments", "Volume attachment", listed(ctx, state)?, show)
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<Attachments>, Halt> {
+    let CountedPage { items, links, count } =
+        counted_page(ctx, state, "Volume attachment", &listed(ctx, state)?, |a| view(a, None))?;
+    Ok(Success::new(Attachments { attachments: items, links, count }))
 }
 
 /// `GET /v3/{project_id}/attachments/{attachment_id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<AttachmentResponse>, Halt> {
     let a = find(ctx, state)?;
     let is_connected = a.host.is_some();
     let volume = state.volume.volumes.get(&a.volume).filter(|_| is_connected);
     let info = volume.map(|v| connection(ctx, state, v, a, &a.id)).transpose()?;
-    Ok(Answer::json(200, &json(a, info.unwrap_or_else(|| json!({})))))
+    Ok(shown(a, info))
 }
 
 /// Takes over who will have the volume, and where.
@@ -224,11 +241,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// client never learns its id.
 fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: Attachment) -> Reply {
     if a.host.is_none() {
-        return Ok(Answer::json(200, &json(&a, json!({}))));
+        return Ok(shown(&a, None).into_answer(ctx.minor()));
     }
 
     let fault = match exports::wait(&state.volume, &v.id) {
-        Ok(()) => return Ok(Answer::json(200, &json(&a, connection(ctx, state, v, &a, &a.id)?))),
+        Ok(()) => return Ok(shown(&a, Some(connection(ctx, state, v, &a, &a.id)?)).into_answer(ctx.minor())),
         Err(Halt::Fault(fault)) => fault,
         Err(_) if Timestamp::from(ctx.now).since(a.created) > GATEWAY_TIMEOUT => {
             Fault::busy("The volume's iSCSI target was not changed in time.")
@@ -262,7 +279,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.volume.attachments.put(a.duplicate());
     settle(&mut state.volume, ctx.now.into(), &v.id);
     exports::wait(&state.volume, &v.id)?;
-    Ok(Answer::json(200, &json(&a, connection(ctx, state, &v, &a, &a.id)?)))
+    Ok(shown(&a, Some(connection(ctx, state, &v, &a, &a.id)?)).into_answer(ctx.minor()))
 }
 
 /// `POST /v3/{project_id}/attachments/{attachment_id}/action`: the server has it.
@@ -312,7 +329,7 @@ pub fn end_for_cloud(all: &mut Tables, now: Timestamp, id: &str) {
 }
 
 /// `DELETE /v3/{project_id}/attachments/{attachment_id}`: answers with those that the volume still has.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<AttachmentSummaries>, Halt> {
     let a = find(ctx, state)?.to_change(ctx, rule::VOLUME_ATTACHMENT_DELETE)?;
     check_kept(ctx, state, &a)?;
     crate::move_status::check_idle(state, &a.volume)?;
@@ -321,9 +338,6 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let volume = a.volume.clone();
     end(&mut state.volume, ctx.now.into(), a);
 
-    let left: Vec<Value> =
-        state.volume.attachments.by(AttachmentsBy::Volume(&volume)).map(short_json).collect();
-    let mut body = Map::new();
-    body.insert("attachments".into(), left.into());
-    Ok(Answer::json(200, &Value::Object(body)))
+    let attachments = state.volume.attachments.by(AttachmentsBy::Volume(&volume)).map(summary).collect();
+    Ok(Success::new(AttachmentSummaries { attachments, links: None, count: None }))
 }

@@ -1,7 +1,7 @@
 //! Backups of volumes: full ones, and ones that have only the differences to the one before.
 
 use crate::common::{
-    Body, CountedPage, ZONE, body, check_zone, counted_page, invalid, links_of, listable, project, whole,
+    Body, CountedPage, ZONE, check_zone, counted_page, invalid, links_of, listable, project, whole,
 };
 use crate::quotas::check;
 use crate::{backup_metadata, find, policy as rule, snapshots, volumes, writers};
@@ -18,7 +18,6 @@ use cloud_state::volume::{
 };
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use http_core::{Answer, Fault, Fields};
-use serde_json::json;
 use std::cmp::Reverse;
 
 fn children<'s>(all: &'s Tables, id: &str) -> impl Iterator<Item = &'s Backup> + use<'s> {
@@ -293,19 +292,21 @@ fn check_keys(all: &Tables, b: &Backup, v: &Volume) -> Result<(), Fault> {
 }
 
 /// `POST /v3/{project_id}/backups/{backup_id}/restore`: into a volume, or into a new one.
-pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn restore(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<api::RestoreBackup>>,
+) -> Result<Accepted<api::RestoreResponse>, Halt> {
     let b = find::backup(ctx, state, ctx.param("backup_id"))?.to_change(ctx, rule::BACKUP_RESTORE)?;
-    let body = body(ctx, "restore")?;
-    let f = Fields(&body);
+    let Body(body) = body?;
     project(ctx)?;
     if b.status != CopyStatus::Available {
         return Err(Fault::bad_request("Invalid backup: Backup status must be available").into());
     }
 
-    let v = match f.text("volume_id", 1..=255)? {
+    let v = match body.volume_id?.as_deref() {
         None => {
-            let name = f.text("name", 1..=255)?.map(str::to_owned);
-            let name = name.unwrap_or_else(|| format!("{}{}", backup_metadata::NAME_PREFIX, b.id));
+            let name = body.name?.unwrap_or_else(|| format!("{}{}", backup_metadata::NAME_PREFIX, b.id));
             let spec = volumes::VolumeSpec {
                 name: Some(name),
                 description: Some("auto-created_from_restore_from_backup".to_owned()),
@@ -345,8 +346,12 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     let now = ctx.now.into();
     let task = Some(Task::Restore(b.id.clone()));
-    let answer = json!({"backup_id": b.id, "volume_id": v.id, "volume_name": v.name});
+    let restore = api::Restore {
+        backup_id: b.id.as_str().into(),
+        volume_id: v.id.as_str().into(),
+        volume_name: v.name.clone(),
+    };
     let v = Volume { status: Status::Restoring, task, since: now, why: None, updated: Some(now), ..v };
     state.volume.save(v);
-    Ok(Answer::json(202, &json!({"restore": answer})))
+    Ok(Accepted::new(api::RestoreResponse { restore }))
 }

@@ -1,7 +1,7 @@
 //! Common to all files of this folder: projects, bodies, lists, links.
 
 use crate::filters::{self, Filtered};
-use cloud_api::{Enveloped, Invalid, Link, Minor, Relation, Render};
+use cloud_api::{Enveloped, Invalid, Link, Minor, Relation};
 use cloud_route::Input;
 use cloud_state::index::IndexKey;
 use cloud_state::list::Candidates;
@@ -9,8 +9,8 @@ use cloud_state::service::{Content, Signature};
 use cloud_state::storage::DEFAULT_BACKEND;
 use cloud_state::table::Table;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Reply, State, list, uuid_of};
-use http_core::{Answer, Cut, Fault, Fields, Paging};
+use cloud_state::{Ctx, State, list, uuid_of};
+use http_core::{Cut, Fault, Fields, Paging};
 use serde_json::{Map, Value};
 
 pub use cloud_api::volume::fields::{checked, display_text, flag, invalid, metadata, number};
@@ -122,11 +122,6 @@ pub fn links_of(ctx: &Ctx<'_>, project: &str, collection: &str, id: &str) -> Vec
     ]
 }
 
-/// The same as JSON.
-pub fn links(ctx: &Ctx<'_>, project: &str, collection: &str, id: &str) -> Value {
-    Vec::<Link>::render(links_of(ctx, project, collection, id), ctx.minor())
-}
-
 /// The page that the query wants, filtered and sorted, and the link to the next one. As in Cinder, each full
 /// page has that link, also the last. `what` is in the message when the marker is unknown.
 pub fn page<T: Filtered, V>(
@@ -171,27 +166,4 @@ pub fn counted_page<T: Filtered, V>(
     }
 
     Ok(CountedPage { items, links, count })
-}
-
-/// `{"transfers": [...]}`: a [`CountedPage`] of a route without types.
-pub fn answer_list<T: Filtered>(
-    ctx: &Ctx<'_>,
-    state: &State,
-    name: &str,
-    what: &str,
-    all: Candidates<'_, T>,
-    show: impl Fn(&T) -> Value,
-) -> Reply {
-    let CountedPage { items, links, count } = counted_page(ctx, state, what, &all, show)?;
-    let mut body = Map::new();
-    body.insert(name.to_owned(), items.into());
-    if let Some(links) = links {
-        body.insert(format!("{name}_links"), Vec::<Link>::render(links, ctx.minor()));
-    }
-
-    if let Some(count) = count {
-        body.insert("count".into(), count.into());
-    }
-
-    Ok(Answer::json(200, &Value::Object(body)))
 }

@@ -7,8 +7,9 @@ use crate::common::{body, check_zone, display_text, flag, invalid, metadata};
 use crate::quotas::{check, check_size};
 use crate::retype::{backend_at, check_backend};
 use crate::{encryption, find, policy as rule, snapshots, volume_types, volumes, work, writers};
-use cloud_api::Accepted;
+use cloud_api::volume::manage::{Manageable, ManageableSnapshots, ManageableVolumes, SourceName};
 use cloud_api::volume::volumes::VolumeResponse;
+use cloud_api::{Accepted, Success};
 use cloud_state::holders::{self, Action};
 use cloud_state::rights::Rule;
 use cloud_state::storage::{CephPool, Location};
@@ -18,7 +19,7 @@ use cloud_state::volume::{
 use cloud_state::{Ctx, Halt, Reply, State, Work, WorkResult};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 const MANAGED: &str = "already managed";
@@ -105,26 +106,22 @@ struct Candidate<'s> {
 }
 
 impl Candidate<'_> {
-    fn json(&self, is_detailed: bool) -> Value {
-        let reference = |name: &String| json!({"source-name": name});
+    fn view(&self, is_detailed: bool) -> Manageable {
         let reason = self.id.map(|_| MANAGED).or(self.obstacle.as_deref());
-        let mut body =
-            json!({"reference": reference(&self.name), "size": self.gib, "safe_to_manage": reason.is_none()});
-        if let Some(image) = &self.image {
-            body["source_reference"] = reference(image);
+        Manageable {
+            reference: SourceName { name: self.name.clone() },
+            size: self.gib,
+            safe_to_manage: reason.is_none(),
+            source_reference: self.image.clone().map(|name| SourceName { name }),
+            reason_not_safe: is_detailed.then(|| reason.map(str::to_owned)),
+            cinder_id: is_detailed.then(|| self.id.map(str::to_owned)),
+            extra_info: is_detailed.then_some(()),
         }
-
-        if is_detailed {
-            (body["reason_not_safe"], body["cinder_id"]) = (reason.into(), self.id.into());
-            body["extra_info"] = Value::Null;
-        }
-
-        body
     }
 }
 
 /// Sorts and cuts a list as the query asks. Its marker is a reference, as JSON or as a bare name.
-fn page(ctx: &Ctx<'_>, name: &str, mut all: Vec<Candidate<'_>>) -> Reply {
+fn page(ctx: &Ctx<'_>, mut all: Vec<Candidate<'_>>) -> Result<Vec<Manageable>, Fault> {
     let query = |key| ctx.request.query(key);
     let sort = query("sort").unwrap_or_else(|| {
         let key = query("sort_key").unwrap_or_else(|| "reference".to_owned());
@@ -137,13 +134,13 @@ fn page(ctx: &Ctx<'_>, name: &str, mut all: Vec<Candidate<'_>>) -> Reply {
         let order: fn(&Candidate<'_>, &Candidate<'_>) -> _ = match key.trim() {
             "reference" => |a, b| a.name.cmp(&b.name),
             "size" => |a, b| a.gib.cmp(&b.gib),
-            _ => return Err(Fault::bad_request(format!("Invalid sort keys passed: {key:.50}")).into()),
+            _ => return Err(Fault::bad_request(format!("Invalid sort keys passed: {key:.50}"))),
         };
 
         match direction.trim() {
             "asc" => all.sort_by(order),
             "desc" => all.sort_by(|a, b| order(b, a)),
-            _ => return Err(Fault::bad_request(format!("Invalid sort dirs passed: {direction:.50}")).into()),
+            _ => return Err(Fault::bad_request(format!("Invalid sort dirs passed: {direction:.50}"))),
         }
     }
 
@@ -161,8 +158,7 @@ fn page(ctx: &Ctx<'_>, name: &str, mut all: Vec<Candidate<'_>>) -> Reply {
     let offset = number("offset")?.unwrap_or(0);
     let limit = number("limit")?.unwrap_or(PAGE_MAX).min(PAGE_MAX);
     let is_detailed = ctx.request.path.ends_with("/detail");
-    let items: Value = all.iter().skip(start).skip(offset).take(limit).map(|c| c.json(is_detailed)).collect();
-    Ok(Answer::json(200, &json!({name: items})))
+    Ok(all.iter().skip(start).skip(offset).take(limit).map(|c| c.view(is_detailed)).collect())
 }
 
 /// The paths `manageable_*` came with 3.8.
@@ -180,7 +176,7 @@ fn listed_pool<'s>(ctx: &Ctx<'_>, state: &'s State, rule: Rule) -> Result<&'s Ce
 }
 
 /// `GET /v3/{project_id}/manageable_volumes`, with or without `/detail`.
-pub fn list_volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list_volumes(ctx: &Ctx<'_>, state: &State) -> Result<Success<ManageableVolumes>, Halt> {
     let pool = listed_pool(ctx, state, rule::LIST_MANAGEABLE)?;
     let images = inventory(ctx, pool, None)?;
     let owners = owners(state, pool);
@@ -191,11 +187,11 @@ pub fn list_volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
         id: owners.get(&image.name).copied(),
         obstacle: obstacle(state, image),
     });
-    page(ctx, "manageable-volumes", candidates.collect())
+    Ok(Success::new(ManageableVolumes { volumes: page(ctx, candidates.collect())? }))
 }
 
 /// `GET /v3/{project_id}/manageable_snapshots`, with or without `/detail`.
-pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Result<Success<ManageableSnapshots>, Halt> {
     let pool = listed_pool(ctx, state, rule::SNAPSHOT_EXTENSION_LIST_MANAGEABLE)?;
     let images = inventory(ctx, pool, None)?;
     let owners = owners(state, pool);
@@ -208,7 +204,7 @@ pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Reply {
         id: owners.get(&image.name).and_then(|volume| snapshot_named(state, volume, name)),
         obstacle: is_internal_snapshot(name).then(|| "used for a clone, a backup or an image".to_owned()),
     });
-    page(ctx, "manageable-snapshots", candidates.collect())
+    Ok(Success::new(ManageableSnapshots { snapshots: page(ctx, candidates.collect())? }))
 }
 
 /// The name that a request's `ref` gives.

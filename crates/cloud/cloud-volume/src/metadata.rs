@@ -1,13 +1,15 @@
 //! Metadata of volumes and snapshots: the same paths for both.
 
-use crate::common::{body, checked, lost};
+use crate::common::{Body, lost};
 use crate::find;
 use crate::policy as rule;
+use cloud_api::Success;
+use cloud_api::volume::metadata::{self as api, MetadataItem, MetadataResponse};
+use cloud_route::Deferred;
 use cloud_state::rights::Rule;
 use cloud_state::volume::{Metadata, Snapshot, Volume};
-use cloud_state::{Ctx, Reply, State, ToChange};
-use http_core::{Answer, Fault};
-use serde_json::json;
+use cloud_state::{Ctx, Halt, State, ToChange};
+use http_core::Fault;
 
 const GET: [Rule; 2] = [rule::VOLUME_GET_VOLUME_METADATA, rule::VOLUME_GET_SNAPSHOT_METADATA];
 const UPDATE: [Rule; 2] = [rule::VOLUME_UPDATE_VOLUME_METADATA, rule::VOLUME_UPDATE_SNAPSHOT_METADATA];
@@ -49,8 +51,8 @@ impl MetadataOwner {
     }
 }
 
-fn shown(metadata: &Metadata) -> Answer {
-    Answer::json(200, &json!({"metadata": metadata}))
+fn shown(metadata: &Metadata) -> Success<MetadataResponse> {
+    Success::new(MetadataResponse { metadata: metadata.clone() })
 }
 
 fn no_key(key: &str) -> Fault {
@@ -58,53 +60,65 @@ fn no_key(key: &str) -> Fault {
 }
 
 /// `GET .../metadata`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<MetadataResponse>, Halt> {
     Ok(shown(MetadataOwner::of(ctx, state, GET)?.metadata()))
 }
 
 /// `POST .../metadata`: adds these to the others.
-pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn add(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<api::NewMetadata>>,
+) -> Result<Success<MetadataResponse>, Halt> {
     let mut owner = MetadataOwner::of(ctx, state, UPDATE)?;
-    owner.metadata().extend(checked(&body(ctx, "metadata")?)?);
+    owner.metadata().extend(body?.0.pairs?);
     let answer = shown(owner.metadata());
     owner.save(ctx, state);
     Ok(answer)
 }
 
 /// `PUT .../metadata`: these and no others.
-pub fn set(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn set(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<api::NewMetadata>>,
+) -> Result<Success<MetadataResponse>, Halt> {
     let mut owner = MetadataOwner::of(ctx, state, UPDATE)?;
-    *owner.metadata() = checked(&body(ctx, "metadata")?)?;
+    *owner.metadata() = body?.0.pairs?;
     let answer = shown(owner.metadata());
     owner.save(ctx, state);
     Ok(answer)
 }
 
 /// `GET .../metadata/{key}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<MetadataItem>, Halt> {
     let mut owner = MetadataOwner::of(ctx, state, GET)?;
     let key = ctx.param("key");
-    let value = owner.metadata().get(key).ok_or_else(|| no_key(key))?;
-    Ok(Answer::json(200, &json!({"meta": {key: value}})))
+    let pair = owner.metadata().remove_entry(key).ok_or_else(|| no_key(key))?;
+    Ok(Success::new(MetadataItem { meta: [pair].into() }))
 }
 
 /// `PUT .../metadata/{key}`.
-pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn set_one(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<api::NewMetadataItem>>,
+) -> Result<Success<MetadataItem>, Halt> {
     let mut owner = MetadataOwner::of(ctx, state, UPDATE)?;
     let key = ctx.param("key");
-    let meta = checked(&body(ctx, "meta")?)?;
+    let meta = body?.0.pair?;
     if meta.len() != 1 || !meta.contains_key(key) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
     }
 
-    let answer = Answer::json(200, &json!({"meta": meta}));
+    let answer = Success::new(MetadataItem { meta: meta.clone() });
     owner.metadata().extend(meta);
     owner.save(ctx, state);
     Ok(answer)
 }
 
 /// `DELETE .../metadata/{key}`.
-pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<()>, Halt> {
     let mut owner = MetadataOwner::of(ctx, state, DELETE)?;
     let key = ctx.param("key");
     if owner.metadata().remove(key).is_none() {
@@ -112,5 +126,5 @@ pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     owner.save(ctx, state);
-    Ok(Answer::empty(200))
+    Ok(Success::EMPTY)
 }

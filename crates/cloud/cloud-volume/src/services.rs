@@ -2,12 +2,14 @@
 
 use crate::common::{ZONE, whole};
 use crate::{policy as rule, scheduler, volume_types};
+use cloud_api::Success;
+use cloud_api::volume::services::{self as api, BackendPools, HostUses, VolumeHosts, VolumeServices};
 use cloud_state::storage::{Backend, Storage};
 use cloud_state::table::Row;
 use cloud_state::volume::{SnapshotsBy, VolumesBy};
-use cloud_state::{Ctx, Reply, State, Timestamp};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeMap;
 
 const VOLUME: &str = "cinder-volume";
@@ -42,7 +44,7 @@ fn services<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<Service<'s>> {
 }
 
 /// `GET /v3/{project_id}/os-services`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<VolumeServices>, Halt> {
     rule::SERVICES_INDEX.check(ctx)?;
     let fits = |name: &str, value: &str| ctx.request.query(name).is_none_or(|wanted| wanted == value);
     let is_wanted = |s: &Service<'_>| {
@@ -51,28 +53,24 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 
     let show = |s: Service<'_>| {
         let state = if s.is_up { "up" } else { "down" };
-        let mut body = json!({
-            "binary": s.binary, "host": s.host, "zone": s.zone(),
-            "status": if s.disabled().is_some() { "disabled" } else { "enabled" }, "state": state,
-            "updated_at": Timestamp::from(ctx.now).micros(), "disabled_reason": s.disabled().filter(|r| !r.is_empty()),
-        });
-
-        if s.binary == VOLUME {
-            body["replication_status"] = "disabled".into();
-            body["active_backend_id"] = Value::Null;
-            body["frozen"] = false.into();
-            if ctx.is_from(49) {
-                body["backend_state"] = state.into();
-            }
+        let is_backend = s.binary == VOLUME;
+        api::VolumeService {
+            binary: s.binary.to_owned(),
+            zone: s.zone().to_owned(),
+            status: if s.disabled().is_some() { "disabled" } else { "enabled" }.to_owned(),
+            state: state.to_owned(),
+            updated_at: Timestamp::from(ctx.now).micros(),
+            disabled_reason: s.disabled().filter(|r| !r.is_empty()).cloned(),
+            replication_status: is_backend.then(|| "disabled".to_owned()),
+            active_backend_id: is_backend.then_some(()),
+            frozen: is_backend.then_some(false),
+            backend_state: is_backend.then(|| state.to_owned()),
+            cluster: (),
+            host: s.host,
         }
-
-        if ctx.is_from(7) {
-            body["cluster"] = Value::Null;
-        }
-        body
     };
-    let all: Value = services(ctx, state).into_iter().filter(is_wanted).map(show).collect();
-    Ok(Answer::json(200, &json!({"services": all})))
+    let services = services(ctx, state).into_iter().filter(is_wanted).map(show).collect();
+    Ok(Success::new(VolumeServices { services }))
 }
 
 /// `PUT /v3/{project_id}/os-services/{what}`. A disabled backend gets no new volumes, and serves the rest.
@@ -114,7 +112,7 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 
 /// `GET /v3/{project_id}/scheduler-stats/get_pools`.
-pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn pools(ctx: &Ctx<'_>, state: &State) -> Result<Success<BackendPools>, Halt> {
     rule::SCHEDULER_EXTENSION_SCHEDULER_STATS_GET_POOLS.check(ctx)?;
     let all = &state.volume;
     let mut backends: Vec<&Backend> =
@@ -143,30 +141,34 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
     }
 
     let is_detailed = ctx.request.switch("detail")?;
-    let show = |backend: &Backend| {
-        let mut pool = json!({"name": backend.host()});
-        if is_detailed {
-            pool["capabilities"] = scheduler::capabilities(ctx.local, all, backend);
-            pool["capabilities"]["timestamp"] = Timestamp::from(ctx.now).micros().into();
-        }
-        pool
+    let capabilities = |backend| {
+        let mut capabilities = scheduler::capabilities(ctx.local, all, backend);
+        capabilities["timestamp"] = Timestamp::from(ctx.now).micros().into();
+        capabilities
     };
-    Ok(Answer::json(200, &json!({"pools": backends.into_iter().map(show).collect::<Value>()})))
+    let pools = backends.into_iter().map(|backend| api::BackendPool {
+        name: backend.host(),
+        capabilities: is_detailed.then(|| capabilities(backend)),
+    });
+    Ok(Success::new(BackendPools { pools: pools.collect() }))
 }
 
 /// `GET /v3/{project_id}/os-hosts`.
-pub fn hosts(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn hosts(ctx: &Ctx<'_>, state: &State) -> Result<Success<VolumeHosts>, Halt> {
     rule::HOSTS.check(ctx)?;
     let is_in_zone =
         |s: &Service<'_>| ctx.request.query("zone").is_none_or(|zone| zone.is_empty() || zone == s.zone());
     let all = services(ctx, state).into_iter().filter(|s| is_in_zone(s) && s.disabled().is_none()).map(|s| {
-        json!({
-            "host_name": s.host, "service": s.binary, "zone": s.zone(),
-            "service-status": if s.is_up { "available" } else { "unavailable" }, "service-state": "enabled",
-            "last-update": Timestamp::from(ctx.now).micros(),
-        })
+        api::VolumeHost {
+            service: s.binary.to_owned(),
+            zone: s.zone().to_owned(),
+            status: if s.is_up { "available" } else { "unavailable" }.to_owned(),
+            state: "enabled".to_owned(),
+            last_update: Timestamp::from(ctx.now).micros(),
+            host_name: s.host,
+        }
     });
-    Ok(Answer::json(200, &json!({"hosts": all.collect::<Value>()})))
+    Ok(Success::new(VolumeHosts { hosts: all.collect() }))
 }
 
 fn named<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Backend, Fault> {
@@ -178,7 +180,7 @@ fn named<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Backend, Fault> {
 }
 
 /// `GET /v3/{project_id}/os-hosts/{host}`: what each project has there.
-pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Success<HostUses>, Halt> {
     rule::HOSTS.check(ctx)?;
     let all = &state.volume;
     let backend = named(ctx, state)?;
@@ -195,13 +197,19 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
     }
 
     let resources = uses.into_iter().map(|(project, amounts)| {
-        let [volumes, volume_gib, snapshots, snapshot_gib] = amounts.map(|n| n.to_string());
-        json!({"resource": {
-            "host": ctx.param("host"), "project": project, "volume_count": volumes, "total_volume_gb": volume_gib,
-            "snapshot_count": snapshots, "total_snapshot_gb": snapshot_gib,
-        }})
+        let [volume_count, total_volume_gb, snapshot_count, total_snapshot_gb] =
+            amounts.map(|n| n.to_string());
+        let resource = api::HostResource {
+            host: ctx.param("host").to_owned(),
+            project: project.to_owned(),
+            volume_count,
+            total_volume_gb,
+            snapshot_count,
+            total_snapshot_gb,
+        };
+        api::HostUse { resource }
     });
-    Ok(Answer::json(200, &json!({"host": resources.collect::<Value>()})))
+    Ok(Success::new(HostUses { host: resources.collect() }))
 }
 
 /// `GET /v3/{project_id}/capabilities/{host}`.

@@ -1,17 +1,17 @@
 //! Types of volumes, with their extra specs and the projects that may use private ones.
 
-use crate::common::{
-    CountedPage, body, checked, counted_page, display_text, flag, invalid, lost, metadata, whole,
-};
+use crate::common::{Body, CountedPage, counted_page, invalid, lost};
 use crate::policy as rule;
-use cloud_api::Success;
-use cloud_api::volume::types::{self as api, VolumeTypeResponse};
+use cloud_api::volume::types::{
+    self as api, ExtraSpecs, SavedVolumeTypeResponse, VolumeTypeAccessList, VolumeTypeResponse,
+};
+use cloud_api::{Accepted, Success};
+use cloud_route::Deferred;
 use cloud_state::list::Candidates;
 use cloud_state::vault::mac;
 use cloud_state::volume::{GroupsBy, Metadata, Tables, TypesBy, VolumeType, VolumesBy};
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
-use http_core::{Answer, Fault, Fields};
-use serde_json::{Map, Value, json};
+use cloud_state::{Ctx, Halt, State, Timestamp};
+use http_core::Fault;
 use types::Fsid;
 
 /// The type of volumes whose user names none.
@@ -146,64 +146,66 @@ fn free_name(state: &State, name: &str) -> Result<(), Fault> {
     }
 }
 
+fn save(state: &mut State, volume_type: VolumeType) -> api::SavedVolumeType {
+    state.volume.types.put(volume_type.clone());
+    let VolumeType { id, name, is_public, specs, description, .. } = volume_type;
+    api::SavedVolumeType {
+        id: id.as_str().into(),
+        name,
+        is_public,
+        extra_specs: specs,
+        description,
+        access_is_public: None,
+    }
+}
+
 /// `POST /v3/{project_id}/types`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<api::NewVolumeType>>,
+) -> Result<Success<SavedVolumeTypeResponse>, Halt> {
     rule::TYPE_CREATE.check(ctx)?;
-    let body = body(ctx, "volume_type")?;
-    let f = Fields(&body);
-    let name = f.need_text("name", 1..=255)?.trim().to_owned();
+    let Body(body) = body?;
+    let name = body.name?.trim().to_owned();
     free_name(state, &name)?;
 
     let volume_type = VolumeType {
         id: ctx.new_uuid(),
         name,
-        description: display_text(f, "description")?,
-        is_public: flag(f, "os-volume-type-access:is_public")?.unwrap_or(true),
+        description: body.description?,
+        is_public: body.is_public?.unwrap_or(true),
         projects: Vec::new(),
-        specs: metadata(f, "extra_specs")?.unwrap_or_default(),
+        specs: body.extra_specs?.unwrap_or_default(),
         qos: None,
         created: ctx.now.into(),
     };
 
-    let answer = Answer::json(
-        200,
-        &json!({"volume_type": {
-            "id": volume_type.id, "name": volume_type.name, "is_public": volume_type.is_public, "extra_specs": volume_type.specs,
-            "description": volume_type.description, "os-volume-type-access:is_public": volume_type.is_public,
-        }}),
-    );
-
-    state.volume.types.put(volume_type);
-    Ok(answer)
+    let access_is_public = Some(volume_type.is_public);
+    let volume_type = api::SavedVolumeType { access_is_public, ..save(state, volume_type) };
+    Ok(Success::new(SavedVolumeTypeResponse { volume_type }))
 }
 
 /// `PUT /v3/{project_id}/types/{type_id}`.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<api::VolumeTypeUpdate>>,
+) -> Result<Success<SavedVolumeTypeResponse>, Halt> {
     let mut volume_type = find_own(ctx, state)?;
-    let body = body(ctx, "volume_type")?;
-    let f = Fields(&body);
-    if let Some(name) = f.text("name", 1..=255)?.map(str::trim).filter(|n| *n != volume_type.name) {
+    let Body(body) = body?;
+    if let Some(name) = body.name?.as_deref().map(str::trim).filter(|n| *n != volume_type.name) {
         free_name(state, name)?;
         name.clone_into(&mut volume_type.name);
     }
 
-    volume_type.description = display_text(f, "description")?.or(volume_type.description);
-    volume_type.is_public = flag(f, "is_public")?.unwrap_or(volume_type.is_public);
-
-    let answer = Answer::json(
-        200,
-        &json!({"volume_type": {
-            "id": volume_type.id, "name": volume_type.name, "is_public": volume_type.is_public, "extra_specs": volume_type.specs,
-            "description": volume_type.description,
-        }}),
-    );
-
-    state.volume.types.put(volume_type);
-    Ok(answer)
+    volume_type.description = body.description?.or(volume_type.description);
+    volume_type.is_public = body.is_public?.unwrap_or(volume_type.is_public);
+    Ok(Success::new(SavedVolumeTypeResponse { volume_type: save(state, volume_type) }))
 }
 
 /// `DELETE /v3/{project_id}/types/{type_id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let volume_type = find_own(ctx, state)?;
     let all = &mut state.volume;
     if has_volumes(all, &volume_type.id) || all.groups.totals(GroupsBy::VolumeType(&volume_type.id)).count > 0
@@ -221,21 +223,25 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     all.encryption_specs.remove(&volume_type.id);
     all.types.remove(&volume_type.id);
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 // ---- extra specs ------------------------------------------------------------------------------------------
 
 /// `GET .../extra_specs`.
-pub fn specs(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(Answer::json(200, &json!({"extra_specs": visible_specs(ctx, find(ctx, state)?)})))
+pub fn specs(ctx: &Ctx<'_>, state: &State) -> Result<Success<ExtraSpecs>, Halt> {
+    Ok(Success::new(ExtraSpecs { extra_specs: visible_specs(ctx, find(ctx, state)?) }))
 }
 
 /// `POST .../extra_specs`.
-pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn add_specs(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<api::NewExtraSpecs>>,
+) -> Result<Success<ExtraSpecs>, Halt> {
     let mut volume_type = find_own(ctx, state)?;
-    let specs = checked(&body(ctx, "extra_specs")?)?;
-    let answer = Answer::json(200, &json!({"extra_specs": specs}));
+    let specs = body?.0.specs?;
+    let answer = Success::new(ExtraSpecs { extra_specs: specs.clone() });
     volume_type.specs.extend(specs);
     state.volume.types.put(volume_type);
     Ok(answer)
@@ -248,75 +254,81 @@ fn no_spec(ctx: &Ctx<'_>) -> Fault {
 }
 
 /// `GET .../extra_specs/{key}`.
-pub fn spec(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn spec(ctx: &Ctx<'_>, state: &State) -> Result<Success<Metadata>, Halt> {
     let volume_type = find(ctx, state)?;
     let key = ctx.param("key");
-    let value = visible_specs(ctx, volume_type).remove(key).ok_or_else(|| no_spec(ctx))?;
-    Ok(Answer::json(200, &json!({key: value})))
+    let pair = visible_specs(ctx, volume_type).remove_entry(key).ok_or_else(|| no_spec(ctx))?;
+    Ok(Success::new([pair].into()))
 }
 
 /// `PUT .../extra_specs/{key}`.
-pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn set_spec(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<api::NewExtraSpecs>,
+) -> Result<Success<Metadata>, Halt> {
     let mut volume_type = find_own(ctx, state)?;
     let key = ctx.param("key");
-    let specs = checked(&whole(ctx)?)?;
+    let specs = body?.specs?;
     if specs.len() != 1 || !specs.contains_key(key) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
     }
 
-    let answer = Answer::json(200, &json!(specs));
+    let answer = Success::new(specs.clone());
     volume_type.specs.extend(specs);
     state.volume.types.put(volume_type);
     Ok(answer)
 }
 
 /// `DELETE .../extra_specs/{key}`.
-pub fn remove_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn remove_spec(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let mut volume_type = find_own(ctx, state)?;
     volume_type.specs.remove(ctx.param("key")).ok_or_else(|| no_spec(ctx))?;
     state.volume.types.put(volume_type);
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 // ---- private types ----------------------------------------------------------------------------------------
 
 /// `GET .../os-volume-type-access`.
-pub fn access(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn access(ctx: &Ctx<'_>, state: &State) -> Result<Success<VolumeTypeAccessList>, Halt> {
     let volume_type = find_own(ctx, state)?;
     if volume_type.is_public {
         return Err(Fault::not_found("Access list not available for public volume types.").into());
     }
 
-    let one = |p: &String| json!({"volume_type_id": volume_type.id, "project_id": p});
-    Ok(Answer::json(
-        200,
-        &json!({"volume_type_access": volume_type.projects.iter().map(one).collect::<Vec<_>>()}),
-    ))
+    let one =
+        |project_id| api::VolumeTypeAccess { volume_type_id: volume_type.id.as_str().into(), project_id };
+    let volume_type_access = volume_type.projects.iter().cloned().map(one).collect();
+    Ok(Success::new(VolumeTypeAccessList { volume_type_access }))
 }
 
 /// `POST /v3/{project_id}/types/{type_id}/action`.
-pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn action(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<api::VolumeTypeAction>,
+) -> Result<Accepted, Halt> {
     let mut volume_type = find_own(ctx, state)?;
-    let all: Map<String, Value> = whole(ctx)?;
-    let f = Fields(&all);
+    let body = body?;
     if volume_type.is_public {
         return Err(
             Fault::bad_request("Type access modification is not applicable to public volume type.").into()
         );
     }
 
-    if let Some(who) = f.object("addProjectAccess")? {
-        let project = who.need_text("project", 1..=255)?;
-        if volume_type.projects.iter().any(|p| p == project) {
+    if let Some(who) = body.add {
+        let project = who.project?;
+        if volume_type.projects.contains(&project) {
             let message =
                 format!("Volume type access for {} / {project} combination already exists.", volume_type.id);
             return Err(Fault::conflict(message).into());
         }
-        volume_type.projects.push(project.to_owned());
-    } else if let Some(who) = f.object("removeProjectAccess")? {
-        let project = who.need_text("project", 1..=255)?;
+        volume_type.projects.push(project);
+    } else if let Some(who) = body.remove {
+        let project = who.project?;
         let before = volume_type.projects.len();
-        volume_type.projects.retain(|p| p != project);
+        volume_type.projects.retain(|p| *p != project);
         if volume_type.projects.len() == before {
             let message =
                 format!("Volume type access not found for {} / {project} combination.", volume_type.id);
@@ -327,5 +339,5 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     state.volume.types.put(volume_type);
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }

@@ -21,10 +21,10 @@ use cloud_state::volume::{
     Attachment, AttachmentStatus, AttachmentsBy, BootSettings, CopyStatus, Metadata, Origin, Placement,
     SnapshotsBy, Status, Task, TransfersBy, Volume, VolumeKey, VolumesBy,
 };
-use cloud_state::{Ctx, Halt, Owned, Reply, State, Timestamp, ToChange};
-use http_core::{Answer, Fault};
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp, ToChange};
+use http_core::Fault;
 use levels::CloudLevel;
-use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 const GIB: u64 = 1 << 30;
 
@@ -133,23 +133,22 @@ pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Volumes>, Ha
 }
 
 /// `GET /v3/{project_id}/volumes/summary`.
-pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn summary(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::VolumeTotalsResponse>, Halt> {
     let candidates = listed(ctx, state)?;
     let matches = crate::filters::parse::<Volume>(ctx, &state.volume)?;
     let all: Vec<&Volume> = candidates.iter().filter(|v| matches(v)).collect();
-    let mut body = json!({"total_count": all.len(), "total_size": all.iter().map(|v| v.size).sum::<u64>()});
-    if ctx.is_from(36) {
-        let mut metadata: Map<String, Value> = Map::new();
-        for (key, value) in all.iter().flat_map(|v| &v.metadata) {
-            let values = metadata.entry(key.clone()).or_insert_with(|| json!([]));
-            if let Some(values) = values.as_array_mut().filter(|l| !l.contains(&json!(value))) {
-                values.push(json!(value));
-            }
+
+    let mut metadata = BTreeMap::<String, Vec<String>>::new();
+    for (key, value) in all.iter().filter(|_| ctx.is_from(36)).flat_map(|v| &v.metadata) {
+        let values = metadata.entry(key.clone()).or_default();
+        if !values.contains(value) {
+            values.push(value.clone());
         }
-        body["metadata"] = metadata.into();
     }
 
-    Ok(Answer::json(200, &json!({"volume-summary": body})))
+    let total_size = all.iter().map(|v| v.size).sum();
+    let totals = api::VolumeTotals { total_count: all.len() as u64, total_size, metadata };
+    Ok(Success::new(api::VolumeTotalsResponse { totals }))
 }
 
 /// All that is asked of a new volume.

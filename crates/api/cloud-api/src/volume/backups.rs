@@ -8,6 +8,12 @@ use crate::{Defaulted, Enveloped, IdOf, Late, Link, MapOf, Omit, Text, Timestamp
 use std::collections::BTreeMap;
 
 request! {
+    /// `POST /backups/{id}/restore`: into that volume, or into a new one with that name.
+    pub struct RestoreBackup: Open {
+        volume_id: Late<Option<Reference>>,
+        name: Late<Option<Reference>>,
+    }
+
     /// `POST /backups`.
     pub struct NewBackup: Open {
         volume_id: Late<Reference>,
@@ -71,6 +77,10 @@ request! {
     }
 }
 
+impl Enveloped for RestoreBackup {
+    const KEY: &str = "restore";
+}
+
 impl Enveloped for NewBackup {
     const KEY: &str = "backup";
 }
@@ -80,6 +90,16 @@ impl Enveloped for BackupUpdate {
 }
 
 response! {
+    pub struct RestoreResponse {
+        restore: Restore,
+    }
+
+    pub struct Restore {
+        backup_id: IdOf<Backup>,
+        volume_id: IdOf<Volume>,
+        volume_name: Option<String>,
+    }
+
     pub struct BackupResponse {
         backup: Backup,
     }

@@ -2,7 +2,7 @@
 
 use super::{Label, Properties};
 use crate::object::Object;
-use crate::{Check, Count, Flag, Json, Minor, Wire};
+use crate::{Check, Count, Flag, Json, Late, Minor, Rest, Wire};
 use http_core::query::parse_bool;
 use http_core::{Fault, Fields};
 use std::collections::BTreeMap;
@@ -43,6 +43,28 @@ forms! {
     /// A name or description in an update. Null clears it: that is `Some(None)`.
     DisplayTextUpdate: Option<String>, Label, display_text_update;
     Metadata: Pairs, Properties, metadata;
+}
+
+/// The fields that a body does not declare, as keys with their values.
+pub type OtherPairs = Rest<Late<AllPairs>>;
+
+/// An object of nothing but keys and values.
+pub struct AllPairs;
+
+impl Wire for AllPairs {
+    type Value = Pairs;
+
+    fn schema(minor: Minor) -> Json {
+        Properties::schema(minor)
+    }
+}
+
+impl Check for AllPairs {
+    type Refusal = Fault;
+
+    fn check(fields: Fields<'_>, name: &str) -> Result<Pairs, Fault> {
+        Ok(metadata(fields, name)?.unwrap_or_default())
+    }
 }
 
 pub fn invalid(what: impl std::fmt::Display) -> Fault {

@@ -1,10 +1,15 @@
 //! Cinder's API. A microversion 3.x is its minor version x here.
 
+pub mod attachments;
 pub mod backups;
 pub mod fields;
 pub mod groups;
+pub mod manage;
 pub mod messages;
+pub mod metadata;
+pub mod qos;
 pub mod quotas;
+pub mod services;
 pub mod snapshots;
 pub mod transfers;
 pub mod types;

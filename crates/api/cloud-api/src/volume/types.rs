@@ -1,7 +1,11 @@
 //! Volume types, their encryption, and projects' default types.
 
+use super::fields::{Boolean, DisplayText, Metadata, OtherPairs};
 use super::{Label, Reference};
-use crate::{Count, Flatten, IdOf, Link, NaiveTimestamp, NonNull, Nullable, Omit, choice, request, response};
+use crate::{
+    Count, Enveloped, Flatten, IdOf, Late, Link, NaiveTimestamp, NonNull, Nullable, Omit, choice, request,
+    response,
+};
 use std::collections::BTreeMap;
 
 choice! {
@@ -13,6 +17,37 @@ choice! {
 }
 
 request! {
+    /// `POST /types`.
+    pub struct NewVolumeType: Open {
+        name: Late<Reference>,
+        description: Late<DisplayText>,
+        is_public: Late<Boolean> as "os-volume-type-access:is_public",
+        extra_specs: Late<Metadata>,
+    }
+
+    /// `PUT /types/{id}`.
+    pub struct VolumeTypeUpdate: Open {
+        name: Late<Option<Reference>>,
+        description: Late<DisplayText>,
+        is_public: Late<Boolean>,
+    }
+
+    /// `POST /types/{id}/extra_specs`. `PUT .../extra_specs/{key}` has that one key, and no key around it.
+    pub struct NewExtraSpecs: Open {
+        specs: OtherPairs,
+    }
+
+    /// `POST /types/{id}/action`: one of these.
+    pub struct VolumeTypeAction: Open {
+        add: Option<ProjectAccess> as "addProjectAccess",
+        remove: Option<ProjectAccess> as "removeProjectAccess",
+    }
+
+    /// A project that may use a private type.
+    pub struct ProjectAccess: Open {
+        project: Late<Reference>,
+    }
+
     /// `POST /types/{id}/encryption`.
     pub struct CreateEncryption: Closed {
         encryption: NewEncryption,
@@ -50,7 +85,48 @@ request! {
     }
 }
 
+impl Enveloped for NewVolumeType {
+    const KEY: &str = "volume_type";
+}
+
+impl Enveloped for VolumeTypeUpdate {
+    const KEY: &str = "volume_type";
+}
+
+impl Enveloped for NewExtraSpecs {
+    const KEY: &str = "extra_specs";
+}
+
 response! {
+    /// The response to a creation or an update.
+    pub struct SavedVolumeTypeResponse {
+        volume_type: SavedVolumeType,
+    }
+
+    pub struct SavedVolumeType {
+        id: IdOf<VolumeType>,
+        name: String,
+        is_public: bool,
+        extra_specs: BTreeMap<String, String>,
+        description: Option<String>,
+        /// Only after a creation.
+        access_is_public: Omit<bool> as "os-volume-type-access:is_public",
+    }
+
+    pub struct ExtraSpecs {
+        extra_specs: BTreeMap<String, String>,
+    }
+
+    /// `GET /types/{id}/os-volume-type-access`.
+    pub struct VolumeTypeAccessList {
+        volume_type_access: Vec<VolumeTypeAccess>,
+    }
+
+    pub struct VolumeTypeAccess {
+        volume_type_id: IdOf<VolumeType>,
+        project_id: String,
+    }
+
     pub struct VolumeTypeResponse {
         volume_type: VolumeType,
     }

@@ -86,6 +86,18 @@ response! {
         count: Omit<u64> where 45..,
     }
 
+    /// `GET /volumes/summary`.
+    pub struct VolumeTotalsResponse {
+        totals: VolumeTotals as "volume-summary",
+    }
+
+    pub struct VolumeTotals {
+        total_count: u64,
+        total_size: u64,
+        /// The values that each key has.
+        metadata: BTreeMap<String, Vec<String>> where 36..,
+    }
+
     /// A volume in a short list.
     pub struct VolumeSummary {
         id: IdOf<Volume>,
