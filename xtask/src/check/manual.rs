@@ -1,4 +1,5 @@
-//! Checks of the manual: links and their anchors, the indexes, and the pages that code names.
+//! Checks of the manual: links and their anchors, the indexes, the pages that code names, and
+//! remarks on old releases and tests.
 
 use crate::{git, util};
 use anyhow::Context;
@@ -6,6 +7,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub const INDEX: &str = "docs/README.md";
 pub const DEVELOPERS_INDEX: &str = "docs/develop/README.md";
+
+/// The page about old releases and the page about tests, each with the phrases that betray its subject.
+const DIARY: [(&str, &str); 2] = [
+    (
+        "docs/operate/upgrades.md",
+        "release 0.|releases 0.|upgrade to 0.|older loligo|earlier release|older release|#format-levels|\
+         level 1|level 2|level 3|level 4|level 5",
+    ),
+    (
+        "docs/reference/compatibility.md",
+        " tested|untested|a test holds|a test checks|a test shows|in our tests|in the tests|in a test|\
+         debug build|last checked|been tried|was tried|were tried|not tried",
+    ),
+];
+const DIARY_LINES_MAX: usize = 10;
 
 /// Paths that code names in other projects' trees.
 const FOREIGN: &[&str] = &["docs/interop/"];
@@ -29,6 +45,7 @@ pub fn problems(tree: &Tree) -> Vec<String> {
     check_links(tree, &mut problems);
     check_index(tree, &mut problems);
     check_named_paths(tree, &mut problems);
+    check_diary(tree, &mut problems);
     problems
 }
 
@@ -132,6 +149,26 @@ fn check_index(tree: &Tree, problems: &mut Vec<String>) {
     }
 }
 
+fn is_for_users(page: &str) -> bool {
+    page.starts_with("docs/") && !page.starts_with("docs/design/") && !page.starts_with("docs/develop/")
+}
+
+/// The users' pages tell today's product, so each subject of [`DIARY`] has one page and few lines elsewhere.
+fn check_diary(tree: &Tree, problems: &mut Vec<String>) {
+    for (home, phrases) in DIARY {
+        let mut found = Vec::new();
+        for (page, text) in pages(tree).filter(|(page, _)| is_for_users(page) && *page != home) {
+            let has_phrase =
+                |line: &&str| phrases.split('|').any(|phrase| line.to_lowercase().contains(phrase));
+            found.extend(prose(text).filter(has_phrase).map(|line| format!("\n    {page}: {line}")));
+        }
+
+        if found.len() > DIARY_LINES_MAX {
+            problems.push(format!("{} lines belong in {home}:{}", found.len(), found.concat()));
+        }
+    }
+}
+
 /// Each `docs/...` in a text, unless it is a part of a longer path or of a URL.
 fn named_paths(text: &str) -> impl Iterator<Item = &str> {
     let is_path = |c: char| c.is_ascii_alphanumeric() || "/._-#".contains(c);
@@ -183,7 +220,7 @@ mod tests {
 
     #[test]
     fn each_planted_fault_is_found() {
-        let faults = [
+        let faults: [(&str, &str, &str); 10] = [
             (GUIDE, "[a](gone.md)", "broken link: gone.md"),
             (GUIDE, "[`a`](#steps-2)", "broken link: #steps-2"),
             (GUIDE, "[a](#code)", "broken link: #code"),
@@ -191,6 +228,8 @@ mod tests {
             (INDEX, "[a](use/guide.md#gone)", "broken link: use/guide.md#gone"),
             ("docs/use/new.md", "# New", "docs/use/new.md is not in"),
             ("src/lib.rs", "include_str!(\"../docs/guide.md\")", "names docs/guide.md"),
+            (GUIDE, &"Release 0.4 did not.\n".repeat(11), "11 lines belong in docs/operate/upgrades.md"),
+            (GUIDE, &"This was never tested.\n".repeat(11), "11 lines belong in docs/reference/compat"),
             ("run.sh", "# (docs/use/guide.md#gone)", "names docs/use/guide.md#gone"),
         ];
 
