@@ -204,6 +204,10 @@ class Iam:
             self.send("CreatePolicy", policy)
             for _ in range(5):
                 self.send("CreatePolicyVersion", arn | {"PolicyDocument": RIGHTS[1]})
+            self.send("DeletePolicyVersion", arn | {"VersionId": "v2"})
+            self.send("CreateUser", {"UserName": "last"})
+            for verb in ("Attach", "Detach"):
+                self.send(f"{verb}UserPolicy", arn | {"UserName": "last"})
             self.send("DeletePolicy", arn, is_last=True)
         elif kind == "duration":
             self.send("UpdateRole", role | {"Description": "other"})
