@@ -139,6 +139,21 @@ def test_connections_that_are_reset_once_mark_nobody_down(hosts, background):
 
 
 @pytest.mark.long
+def test_replication_goes_on_when_a_firewall_forgets_its_connections(hosts, background):
+    """Pings pass, and so would a new connection. No OSD has failed."""
+    writer = writer_on(hosts, background, [1, 1], monitors=1, copies=2)
+
+    listeners = {info["cluster_addrs"]["addrvec"][0]["addr"] for info in hosts.query("osd dump")["osds"]}
+    connections = [set(line.split()[2:4]) for line in run("ip netns exec h1 ss -Htn state established").splitlines()]
+    callers = [(ends - listeners).pop() for ends in connections if ends & listeners]
+    ports = ", ".join(caller.rpartition(":")[2] for caller in callers)
+    hosts.drop(f"tcp sport {{ {ports} }}", f"tcp dport {{ {ports} }}")
+
+    writer.goes_on(600)
+    assert hosts.ever_down() == []
+
+
+@pytest.mark.long
 def test_one_of_two_storage_hosts_dies(hosts, background):
     writer = writer_on(hosts, background, [2, 2, 0], copies=2)
 

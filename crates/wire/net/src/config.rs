@@ -16,6 +16,9 @@ pub struct Timeouts {
     pub backoff_max: Duration,
     /// A ready connection without any byte read for this long is broken; zero for never.
     pub idle: Duration,
+    /// A connection is broken when the peer's kernel has taken none of the written bytes for so long. That
+    /// includes a peer that does not read. `None` leaves it to TCP, which gives up after a quarter of an hour.
+    pub undelivered: Option<Duration>,
     /// How long the state of an accepted stateful session that lost its transport is kept for a peer who may
     /// return.
     pub session_keep: Duration,
@@ -28,6 +31,7 @@ impl Default for Timeouts {
             backoff_min: Duration::from_millis(200),
             backoff_max: Duration::from_secs(15),
             idle: Duration::from_secs(900),
+            undelivered: None,
             session_keep: Duration::from_secs(900),
         }
     }

@@ -86,6 +86,12 @@ fn adopt(m: &Rc<MsgrInner>, t: TransportId, stream: TcpStream) {
     if let Err(e) = stream.set_nodelay(true) {
         tracing::debug!(error = %e, "TCP_NODELAY");
     }
+    if m.undelivered_max.is_some()
+        && let Err(e) = socket2::SockRef::from(&stream).set_tcp_user_timeout(m.undelivered_max)
+    {
+        tracing::debug!(error = %e, "TCP_USER_TIMEOUT");
+    }
+
     let (read, write) = stream.into_split();
     let task = spawn_local(read_loop(m.clone(), t, read)).abort_handle();
     m.socks.borrow_mut().insert(t, Sock { task, write: Some(Rc::new(write)), blocked: false });

@@ -38,6 +38,7 @@ impl Messenger {
             connections_max: cfg.connections_max,
             lean: cfg.lean,
             ack_read_delay: cfg.ack_read_delay,
+            undelivered_max: cfg.timeouts.undelivered,
             spares: Rc::default(),
             pumping: Cell::new(false),
             resumed: Cell::new(false),

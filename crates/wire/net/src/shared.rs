@@ -52,6 +52,7 @@ pub(crate) struct MsgrInner {
     pub(crate) connections_max: usize,
     pub(crate) lean: bool,
     pub(crate) ack_read_delay: std::time::Duration,
+    pub(crate) undelivered_max: Option<std::time::Duration>,
     pub(crate) spares: Rc<Spares>,
     pub(crate) pumping: Cell<bool>,
     pub(crate) resumed: Cell<bool>,
