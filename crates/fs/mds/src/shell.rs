@@ -354,11 +354,8 @@ fn mds_name(number: i64) -> EntityName {
     EntityName::new(EntityType::MDS, number)
 }
 
-/// Without options, the address is the one that leads to the monitors.
 fn bind(messenger: &Messenger, config: &Config, mons: &[AddrVec]) -> anyhow::Result<AddrVec> {
-    let routed = || mons.iter().flat_map(|m| &m.0).find_map(|a| listen::toward(a.sock?).ok());
-    let ip = listen::chosen(config, "public", &listen::own_addresses()?)?.or_else(routed);
-    let ip = ip.context("this host has no route to the monitors of mon_host")?;
+    let ip = listen::await_public(config, mons)?;
     let bound = messenger.bind_within(&listen::any_port(config, ip), listen::ports(config, ip)?);
     bound.with_context(|| format!("cannot listen on {ip}"))
 }

@@ -126,6 +126,10 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let serves_v1 = config.bool("ms_bind_msgr1");
     let bound: Vec<_> = addrs.0.iter().copied().filter(|a| serves_v1 || a.kind != AddrType::Legacy).collect();
     ensure!(!bound.is_empty(), "ms_bind_msgr1 is false, but mon.{name} has no other address than {addrs}");
+    for socket in bound.iter().filter_map(|addr| addr.sock) {
+        runtime::listen::await_own(socket.ip())?;
+    }
+
     mon.bind(&bound).with_context(|| format!("cannot listen on {addrs}"))?;
     if !serves_v1 {
         // Peers know this monitor by all its addresses in the map.

@@ -29,15 +29,9 @@ use types::{AddrVec, EntityName, EntityType, OsdId};
 /// How long the store may take for a checkpoint at the start or the end.
 const CLOSE: Duration = Duration::from_secs(20);
 
-/// The addresses for clients and for other OSDs. Without options, both are the one that leads to the
-/// monitors.
-fn listen_ips(config: &Config, mons: &[AddrVec]) -> anyhow::Result<(IpAddr, IpAddr)> {
-    let own = listen::own_addresses()?;
-    let routed = || mons.iter().flat_map(|m| &m.0).find_map(|a| listen::toward(a.sock?).ok());
-    let public = listen::chosen(config, "public", &own)?.or_else(routed);
-    let public = public.context("this host has no route to the monitors of mon_host")?;
-    Ok((public, listen::chosen(config, "cluster", &own)?.unwrap_or(public)))
-}
+/// Pings have connections of their own, so they miss the loss of one that carries writes, as when a firewall
+/// forgets it. After so long the session goes on by a new connection, which loses no message.
+const REPLICATION_UNDELIVERED: Duration = Duration::from_secs(3);
 
 fn messenger(shell: &Rc<Shell>, net: Net, number: i32, nonce: u32, config: &Config) -> Messenger {
     let mut mc = MessengerConfig::new(EntityName::osd(OsdId(number)), nonce);
@@ -49,6 +43,7 @@ fn messenger(shell: &Rc<Shell>, net: Net, number: i32, nonce: u32, config: &Conf
         // A session that ended with unsent messages would leave a hole in a replica's log. The throttle of
         // clients' requests bounds what is held, and a peer that stops reading is marked down.
         mc.out_bytes_max = u64::MAX;
+        mc.timeouts.undelivered = Some(REPLICATION_UNDELIVERED);
     }
 
     mc.throttle_bytes_max = config.uint("osd_client_message_size_cap").max(1 << 20);
@@ -188,7 +183,9 @@ fn listen(config: &Config, number: i32) -> anyhow::Result<Rc<Shell>> {
         hb_back: make(Net::HbBack),
         hb_front: make(Net::HbFront),
     };
-    let (public_ip, cluster_ip) = listen_ips(config, &mons)?;
+
+    let public_ip = listen::await_public(config, &mons)?;
+    let cluster_ip = listen::await_cluster(config, public_ip)?;
     let public = bind(config, &nets.public, public_ip)?;
     core.set_addrs(OsdAddrs {
         public: public.clone(),

@@ -6,7 +6,71 @@ use ipnet::IpNet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::ops::RangeInclusive;
-use types::{AddrType, EntityAddr};
+use std::time::{Duration, Instant};
+use types::{AddrType, AddrVec, EntityAddr};
+
+/// A daemon that fails only after so long stays below systemd's limit of starts, however late its network is.
+const ADDRESS_PATIENCE: Duration = Duration::from_secs(30);
+const ADDRESS_POLL: Duration = Duration::from_millis(250);
+
+/// An error that ends when the host's network is up.
+#[derive(Debug)]
+struct NoAddress(String);
+
+impl std::fmt::Display for NoAddress {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Repeats `find` while the host lacks the address. It blocks, since a daemon can do nothing without one.
+fn await_address(mut find: impl FnMut() -> anyhow::Result<IpAddr>) -> anyhow::Result<IpAddr> {
+    let mut deadline = None;
+    loop {
+        let missing = match find().and_then(check_own) {
+            Err(e) if e.is::<NoAddress>() => e,
+            result => return result,
+        };
+
+        let deadline = *deadline.get_or_insert_with(|| {
+            tracing::warn!("waiting for the network: {missing}");
+            Instant::now() + ADDRESS_PATIENCE
+        });
+        if Instant::now() > deadline {
+            return Err(missing);
+        }
+        std::thread::sleep(ADDRESS_POLL);
+    }
+}
+
+/// A bind also fails for an IPv6 address that is listed, but still checked for duplicates.
+fn check_own(ip: IpAddr) -> anyhow::Result<IpAddr> {
+    if UdpSocket::bind((ip, 0)).is_err_and(|e| e.kind() == io::ErrorKind::AddrNotAvailable) {
+        anyhow::bail!(NoAddress(format!("cannot listen on {ip}, which is no address of this host")));
+    }
+    Ok(ip)
+}
+
+/// Waits for a while until the host has this address.
+pub fn await_own(ip: IpAddr) -> anyhow::Result<IpAddr> {
+    await_address(|| Ok(ip))
+}
+
+/// Waits for a while for the address for clients. Without options, it is the one that leads to the monitors.
+pub fn await_public(config: &Config, mons: &[AddrVec]) -> anyhow::Result<IpAddr> {
+    await_address(|| {
+        let routed = || mons.iter().flat_map(|mon| &mon.0).find_map(|addr| toward(addr.sock?).ok());
+        let found = chosen(config, "public", &own_addresses()?)?.or_else(routed);
+        found.ok_or_else(|| {
+            anyhow::anyhow!(NoAddress("this host has no route to the monitors of mon_host".into()))
+        })
+    })
+}
+
+/// The same for the address between OSDs, which is the public one without options.
+pub fn await_cluster(config: &Config, public: IpAddr) -> anyhow::Result<IpAddr> {
+    await_address(|| Ok(chosen(config, "cluster", &own_addresses()?)?.unwrap_or(public)))
+}
 
 /// All addresses of this host.
 pub fn own_addresses() -> io::Result<Vec<IpAddr>> {
@@ -30,10 +94,9 @@ pub fn chosen(config: &Config, side: &str, own: &[IpAddr]) -> anyhow::Result<Opt
         found.extend(own.iter().copied().find(|ip| net.contains(ip)));
     }
 
-    anyhow::ensure!(
-        list.trim().is_empty() || !found.is_empty(),
-        "this host has no address in {side}_network = {list}"
-    );
+    if !list.trim().is_empty() && found.is_empty() {
+        anyhow::bail!(NoAddress(format!("this host has no address in {side}_network = {list}")));
+    }
 
     let allowed = found.iter().copied().filter(|ip| ip.is_ipv6() || config.bool("ms_bind_ipv4"));
     // Stock refuses an IPv6 network without `ms_bind_ipv6`. Here it only comes last.
