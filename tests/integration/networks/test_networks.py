@@ -354,6 +354,28 @@ def test_each_host_serves_its_own_guests_of_a_flat_network(hosts):
     assert "fc:00:00:00:00:01" in sh("h1", "ip link show br-flat")
 
 
+def test_dhcp_answers_have_their_checksums(hosts):
+    """Under KVM nothing finishes a checksum that was left to the card, and some DHCP clients drop such a packet."""
+    sent = frame_socket("h1", f"los-{PRIVATE[:11]}", ETH_P_ALL)
+    hosts.private[0].lease()
+
+    while (frame := sent.recv(2048))[34:36] != struct.pack("!H", 67):
+        pass
+    pseudo_header = frame[26:34] + struct.pack("!H", socket.IPPROTO_UDP) + frame[38:40]
+    covered = pseudo_header + frame[34:] + bytes(len(frame) % 2)
+    assert int.from_bytes(covered, "big") % 0xFFFF == 0
+
+
+def test_the_operators_bridge_keeps_its_jumbo_frames(hosts):
+    sh("h3", "ip link set uplink mtu 9000")
+    assert " mtu 9000 " in sh("h3", "ip link show br-flat")
+
+    hosts.flat.append(Guest(23, "h3", FLAT))
+    hosts.apply()
+    assert " mtu 9000 " in sh("h3", "ip link show br-flat")
+    assert " mtu 1500 " in sh("h3", f"ip link show {tap(hosts.flat[-1].port)}")
+
+
 def test_a_physical_networks_own_servers_hear_its_guests(hosts):
     hosts.apply(flat_dhcp=False)
     dhcp_server = new_socket("outsider", SOCK_DGRAM, 67)

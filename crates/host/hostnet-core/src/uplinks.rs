@@ -2,7 +2,7 @@
 //! host may live on them.
 
 use crate::faults::{self, Faults};
-use crate::kernel_objects::KernelObject;
+use crate::kernel_objects::{KernelObject, Line};
 use crate::plan::{Plan, Wire};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +35,25 @@ pub fn refused(plan: &Plan, links: &Value) -> BTreeMap<String, String> {
         _ => None,
     };
     plan.networks.iter().filter_map(|n| Some((n.id.clone(), reason(&n.wire)?))).collect()
+}
+
+/// Lines that keep the MTU of the operator's bridges, where it is above that of their networks. Linux lowers a
+/// bridge to its smallest port, unless somebody has changed the bridge's own MTU.
+pub fn pin_mtus(plan: &Plan, links: &Value) -> Vec<Line> {
+    let mut lines = Vec::new();
+    for network in &plan.networks {
+        let Wire::Bridge(name) = &network.wire else { continue };
+        let is_it = |link: &&Value| link["ifname"] == *name && link["linkinfo"]["info_kind"] == "bridge";
+        let mtu = links.as_array().into_iter().flatten().find(is_it).and_then(|link| link["mtu"].as_u64());
+
+        // The kernel takes this for a change only if a port has lowered the MTU meanwhile.
+        if let Some(mtu) = mtu.filter(|mtu| *mtu > network.mtu.into()) {
+            let text = format!("link set dev {name} mtu {mtu}");
+            lines.push(Line { netns: String::new(), is_bridge: false, text });
+        }
+    }
+
+    lines
 }
 
 /// Takes the devices of the [`refused`] networks out of `wanted`, and gives the faults that follow.

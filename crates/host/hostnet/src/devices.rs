@@ -5,6 +5,7 @@ use hostnet_core::kernel_objects::KernelObject;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 use std::collections::BTreeSet;
+use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixDatagram;
 use std::sync::LazyLock;
 use std::{fs, io};
@@ -30,6 +31,26 @@ pub fn supported(mut objects: BTreeSet<KernelObject>) -> BTreeSet<KernelObject> 
 /// The index of a device of the host. One that is made anew has another.
 pub fn index(device: &str) -> io::Result<u32> {
     Ok(rustix::net::netdevice::name_to_index(UnixDatagram::unbound()?, device)?)
+}
+
+/// Makes the kernel finish the checksums of what a device of this namespace sends. Else they are left to a
+/// card, and between a veth and vhost-net there is none. Some DHCP clients drop such packets.
+pub fn disable_checksum_offload(device: &str) -> io::Result<()> {
+    /// `ETHTOOL_STXCSUM` of `linux/ethtool.h`.
+    const SET_TX_CHECKSUM: u32 = 0x17;
+    let mut command_and_value = [SET_TX_CHECKSUM, 0];
+
+    let mut ifr_name = [0; libc::IFNAMSIZ];
+    for (to, byte) in ifr_name[..libc::IFNAMSIZ - 1].iter_mut().zip(device.bytes()) {
+        *to = byte as libc::c_char;
+    }
+    let ifr_ifru = libc::__c_anonymous_ifr_ifru { ifru_data: command_and_value.as_mut_ptr().cast() };
+    let mut request = libc::ifreq { ifr_name, ifr_ifru };
+
+    let socket = UnixDatagram::unbound()?;
+    // SAFETY: the request has a name that ends, and points to an `ethtool_value` that outlives the call.
+    let result = unsafe { libc::ioctl(socket.as_raw_fd(), libc::SIOCETHTOOL as _, &raw mut request) };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 /// Sets the [`sysctls`] of those of these devices that exist. The kernel forgets a device's settings for

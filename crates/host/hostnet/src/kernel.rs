@@ -272,6 +272,7 @@ impl Kernel {
             }
 
             Kernel::change(&others, errors)?;
+            Kernel::change(&uplinks::pin_mtus(plan, &host.links), None)?;
             if left.is_empty() {
                 break;
             }

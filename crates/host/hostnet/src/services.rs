@@ -125,6 +125,10 @@ fn ipv6_sockets() -> io::Result<Ipv6Sockets> {
 }
 
 fn sockets(has_ipv6: bool) -> io::Result<Sockets> {
+    if let Err(e) = devices::disable_checksum_offload(names::SERVICES_INNER) {
+        tracing::warn!("some guests may drop the answers of DHCP, whose checksums stay unfinished: {e}");
+    }
+
     let dhcp = bound(Type::DGRAM, (Ipv4Addr::UNSPECIFIED, 67))?;
     dhcp.set_broadcast(true)?;
 
