@@ -58,13 +58,15 @@ pub(super) fn os(hardware: &Hardware, has_boot_order: bool) -> Element {
 }
 
 pub(super) fn features(hardware: &Hardware, accelerated: bool) -> Element {
-    // These three need nothing of the host's processor.
+    // These need nothing of the host's processor. Without synthetic timers, an idle Windows polls the RTC.
     let hyperv = || {
+        let enlightenments = ["vpindex", "runtime", "synic", "stimer", "frequencies", "tlbflush", "ipi"];
         let spinlocks = switch("spinlocks", true).with("retries", 8191);
         let vendor =
             hardware.hides_hypervisor.then(|| switch("vendor_id", true).with("value", "1234567890ab"));
         Element::new("hyperv")
             .holding([switch("relaxed", true), switch("vapic", true), spinlocks])
+            .holding(enlightenments.map(|name| switch(name, true)))
             .holding(vendor)
     };
 

@@ -281,6 +281,7 @@ fn what_only_kvm_or_a_full_host_can_run_is_described() {
     for part in [
         "<cpu mode='host-model'>",
         "<hyperv><relaxed state='on'/>",
+        "<synic state='on'/><stimer state='on'/>",
         "<timer name='hypervclock' present='yes'/>",
         "<cputune><shares>2000</shares><period>100000</period></cputune>",
         "<bandwidth><inbound average='2000'/></bandwidth>",
