@@ -73,8 +73,10 @@ impl Server<'_> {
     }
 }
 
-fn defaults() -> [Block; 3] {
+fn defaults() -> [Block; 4] {
     [
+        // Without it, Ganesha 6 ends unless it has CAP_SYS_RESOURCE.
+        Block::new("NFS_CORE_PARAM").with("Allow_Set_Io_Flusher_Fail", Term::word(true)),
         Block::new("NFSv4")
             .with("Lease_Lifetime", Term::word(LEASE_SECONDS))
             .with("Grace_Period", Term::word(GRACE_SECONDS))
