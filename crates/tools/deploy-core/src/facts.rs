@@ -90,6 +90,9 @@ pub struct Host {
     /// Whether its agent gives that library to guests. `None` without an agent that runs guests.
     #[serde(default)]
     pub uses_client_lib: Option<bool>,
+    /// That of its agent, if one was chosen.
+    #[serde(default)]
+    pub tunnel_address: Option<IpAddr>,
     pub osds: Vec<Record>,
     /// OSDs with a disk that is missing.
     pub lost: BTreeSet<u32>,

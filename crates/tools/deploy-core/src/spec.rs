@@ -167,7 +167,7 @@ pub struct Spec {
     /// table is taken out keeps its directory. See `docs/cloud/directory.md`.
     #[serde(default, deserialize_with = "crate::directories::read")]
     pub ldap: crate::directories::Directories,
-    /// The HTTP proxy for S3 stores, webhooks and single sign-on.
+    /// The HTTP proxy for S3 stores, webhooks, single sign-on, and the keys of S3's web identities.
     pub proxy: Option<crate::proxy::Proxy>,
     /// The VLAN ids for projects' networks, by physical network, as in `office = [[100, 199]]`. Without this
     /// table the cloud's ranges stay as they are. See `docs/cloud/networks.md#vlan-networks`.
@@ -253,6 +253,7 @@ impl Spec {
         })?;
         spec.targets()?;
         spec.check_addresses()?;
+        spec.check_tunnel_addresses()?;
         spec.check_steward()?;
 
         let is_plain = |n: &String| n.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
@@ -360,6 +361,18 @@ impl Spec {
                 && (needs_its_own(host) || needs_its_own(other))
             {
                 return Err(format!("the hosts {other_name} and {name} have the same address {address}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_tunnel_addresses(&self) -> Result<(), String> {
+        let mut seen = BTreeMap::new();
+        for (name, host) in &self.hosts {
+            if let Some(address) = host.tunnel_address
+                && let Some(other) = seen.insert(address, name)
+            {
+                return Err(format!("the hosts {other} and {name} have the same tunnel_address {address}"));
             }
         }
         Ok(())

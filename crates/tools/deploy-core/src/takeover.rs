@@ -74,6 +74,8 @@ pub struct Survey {
     pub obstacles: Vec<Failure>,
     /// Options that only the private `config` of a daemon of cephadm has. loligo's daemons do not read it.
     pub private_options: Vec<String>,
+    /// Its `ceph.conf` is a link into Proxmox's file system.
+    pub has_proxmox_conf: bool,
     /// The findings at the paths that were asked for.
     pub paths: Vec<PathInfo>,
 }

@@ -84,7 +84,7 @@ pub enum Command {
         #[arg(value_name = "HOST")]
         hosts: Vec<Target>,
     },
-    /// Show all hosts with their daemons
+    /// Show all hosts with their daemons, and warn of what will break later
     Status(Output),
     /// Write ceph.conf and the monitors' key of a new cluster
     New {

@@ -5,6 +5,7 @@
 use crate::initial;
 use anyhow::ensure;
 use cmdline::Output;
+use deploy_core::doubts;
 use deploy_core::spec::Spec;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -80,15 +81,22 @@ struct Verdict<'a> {
     file: String,
     is_ok: bool,
     problems: &'a [String],
+    warnings: &'a [String],
 }
 
 /// `deploy check`.
 pub fn run(file: &Path, output: Output) -> anyhow::Result<()> {
-    let problems = load(file).err().unwrap_or_default();
-    let verdict =
-        Verdict { file: file.display().to_string(), is_ok: problems.is_empty(), problems: &problems };
+    let (problems, warnings) = match load(file) {
+        Ok(spec) => (Vec::new(), doubts::of(&spec)),
+        Err(problems) => (problems, Vec::new()),
+    };
+    let file = file.display().to_string();
+    let verdict = Verdict { file, is_ok: problems.is_empty(), problems: &problems, warnings: &warnings };
     output.document(&verdict)?;
 
+    for warning in &warnings {
+        output.line(&format!("warning: {}: {warning}", verdict.file))?;
+    }
     ensure!(verdict.is_ok, "{}", problems.join("\n"));
     output.line(&format!("{} has no errors. `apply --dry-run` also checks its hosts and disks", verdict.file))
 }

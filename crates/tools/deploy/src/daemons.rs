@@ -44,12 +44,16 @@ pub const DAEMONS: &[DaemonKind] = &[
     DaemonKind { command: "hostnet", unit: None, has_log_file: false, checks: &[] },
 ];
 
+/// The hook takes the place of stock's, so it serves stock's daemons on this host, too. Each is named in full:
+/// `ceph-*@` would match cephadm's units, which SIGHUP stops.
+const STOCK_WITH_LOG_FILE: [&str; 6] =
+    ["ceph-mgr@", "ceph-mds@", "ceph-fuse@", "ceph-radosgw@", "ceph-rbd-mirror@", "cephfs-mirror@"];
+
 /// The units that get SIGHUP after logrotate, as patterns for a shell line: unlike a name, a pattern is no
 /// error where its unit is not loaded.
 pub(crate) fn rotated_units() -> String {
     let ours = DAEMONS.iter().filter(|daemon| daemon.has_log_file).filter_map(|daemon| daemon.unit);
-    // The hook takes the place of stock's, so it serves stock's daemons on this host, too.
-    let all = ours.filter(|unit| !unit.starts_with("ceph-")).chain(["ceph-*@"]);
+    let all = ours.chain(STOCK_WITH_LOG_FILE);
     Vec::from_iter(all.map(|unit| format!("'{unit}*.service'"))).join(" ")
 }
 

@@ -1,11 +1,13 @@
 //! [`Fleet`]: the sessions with all hosts of one command. Hosts work side by side, a thread each.
 
 use crate::folder::Folder;
+use crate::host;
 use crate::link::{self, Link};
 use crate::report::{OWN, Report};
 use crate::wire::{self, Files, Level, Reply, Request};
 use anyhow::{Context, bail};
 use deploy_core::facts::Host;
+use deploy_core::outlook::{Answer, Endpoint};
 use deploy_core::{Failure, Step, Target, files};
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
@@ -62,6 +64,19 @@ impl<'a> Fleet<'a> {
             .into_iter()
             .map(|(answer, target)| (target.name.clone(), answer.map(|a| keep(target, a))))
             .collect()
+    }
+
+    /// Has all hosts that have answered probe each other.
+    pub fn inspect(&mut self, endpoints: &[Endpoint]) -> Vec<Result<(String, Answer), Failure>> {
+        let report = self.report;
+        side_by_side(self.links.iter_mut(), |(name, (_, link))| {
+            let request = Request::Inspect(name.clone(), endpoints.to_vec());
+            let asked = host::now_ms();
+            let Reply::Inspected(readings) = link.request(&request, report)? else {
+                return Err(Failure::new("it answers out of turn", Failure::AGAIN).on(name));
+            };
+            Ok((name.clone(), Answer { readings, clock: (asked, host::now_ms()) }))
+        })
     }
 
     /// Runs a stage. A host stops at its first failure, and the others go on.
@@ -137,7 +152,7 @@ fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> a
         }
 
         if [files::OPENRC, files::CLOUDS].contains(&name.as_str()) {
-            text = client_files::moved(&text, &crate::host::cloud_home(), &std::env::current_dir()?);
+            text = client_files::moved(&text, &host::cloud_home(), &std::env::current_dir()?);
         }
 
         if folder.store(&name, &text)? {

@@ -18,6 +18,8 @@ pub enum Work {
     Plan(Box<dyn FnOnce(&mut Planner) -> Planned>),
     /// A listing for each host.
     Show(fn(&facts::Host) -> show::Listing, Output),
+    /// Each host's daemons, and what will break later.
+    Status(Output),
     /// There is nothing to do, for this reason.
     Nothing(&'static str),
 }
@@ -224,7 +226,7 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
         Command::Reboot { hosts } => {
             once(hosts, Reach::All, |p, names| p.reboot(names, &runtime::short_host()))
         }
-        Command::Status(output) => PlanRequest::new(&[], Reach::All, Work::Show(show::status, output)),
+        Command::Status(output) => PlanRequest::new(&[], Reach::All, Work::Status(output)),
         Command::New { mons, public_network: public, cluster_network: cluster, fsid, .. } => {
             once(mons.hosts, Reach::Named, move |p, names| {
                 fsid.iter().try_for_each(|fsid| p.check_fsid(&fsid.to_string()))?;

@@ -14,6 +14,7 @@ use cloud_client::Openrc;
 use cmdline::Output;
 use data_encoding::HEXLOWER;
 use deploy_core::conf::Conf;
+use deploy_core::outlook::{self, Endpoint};
 use deploy_core::{Failure, Plan, Planner, Stage, Target, World, facts, files};
 use runtime::say;
 use serde::Serialize;
@@ -141,10 +142,9 @@ fn plan_and_execute(
         Work::Plan(plan) => plan(&mut planner)?,
         Work::Nothing(why) => report.say(OWN, Level::Warning, why),
         Work::Show(list, output) => {
-            anyhow::ensure!(!world.hosts.is_empty(), "this folder knows no hosts");
-            print_listings(&world, list, output)?;
-            return Ok(world.hosts.into_values().filter_map(Result::err).collect());
+            return print_listings(&world, |_, host| list(host), output);
         }
+        Work::Status(output) => return print_status(&world, &planner.endpoints(), &mut fleet, output),
     }
 
     let plan = planner.finish();
@@ -216,15 +216,39 @@ struct HostListing<'a> {
     error: Option<&'a str>,
 }
 
+fn print_status(
+    world: &World,
+    endpoints: &[Endpoint],
+    fleet: &mut Fleet,
+    output: Output,
+) -> anyhow::Result<Vec<Failure>> {
+    let mut answers = BTreeMap::new();
+    let mut failures = Vec::new();
+    for result in fleet.inspect(endpoints) {
+        match result {
+            Ok((host, answer)) => _ = answers.insert(host, answer),
+            Err(failure) => failures.push(failure),
+        }
+    }
+
+    let list =
+        |name: &str, host: &facts::Host| show::status(host, outlook::warnings(name, endpoints, &answers));
+    failures.extend(print_listings(world, list, output)?);
+    Ok(failures)
+}
+
+/// Answers the failures of the hosts that have no listing.
 fn print_listings(
     world: &World,
-    list: fn(&facts::Host) -> show::Listing,
+    list: impl Fn(&str, &facts::Host) -> show::Listing,
     output: Output,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Failure>> {
+    anyhow::ensure!(!world.hosts.is_empty(), "this folder knows no hosts");
+
     let mut all = Vec::new();
     for (host, facts) in &world.hosts {
         let error = facts.as_ref().err().map(|failure| failure.why.as_str());
-        all.push(HostListing { host, listing: facts.as_ref().ok().map(list), error });
+        all.push(HostListing { host, listing: facts.as_ref().ok().map(|facts| list(host, facts)), error });
     }
 
     output.print(&all, || {
@@ -232,7 +256,8 @@ fn print_listings(
             listing.iter().flat_map(show::Listing::lines).try_for_each(|line| print(host, &line))?;
         }
         Ok(())
-    })
+    })?;
+    Ok(world.hosts.values().filter_map(|facts| facts.as_ref().err().cloned()).collect())
 }
 
 /// Each step of a stage: where it runs, and its description.

@@ -29,6 +29,7 @@ pub enum Listing {
         #[serde(serialize_with = "package_as_word")]
         package: Package,
         daemons: Vec<DaemonRow>,
+        warnings: Vec<String>,
     },
     Osds {
         osds: Vec<OsdRow>,
@@ -73,13 +74,17 @@ fn package_as_word<S: Serializer>(package: &Package, to: S) -> Result<S::Ok, S::
 impl Listing {
     pub fn lines(&self) -> Vec<String> {
         match self {
-            Listing::Status { package, daemons } => {
+            Listing::Status { package, daemons, warnings } => {
                 let package = match package {
                     Package::Missing => "loligo is not installed",
                     Package::Other => "another build of loligo is installed",
                     Package::Same => "this build of loligo is installed",
                 };
-                [package.into()].into_iter().chain(daemons.iter().map(DaemonRow::line)).collect()
+
+                let mut lines = vec![package.to_owned()];
+                lines.extend(daemons.iter().map(DaemonRow::line));
+                lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
+                lines
             }
             Listing::Osds { osds } => osds.iter().map(OsdRow::line).collect(),
             Listing::Disks { disks } => disks.iter().map(DiskRow::line).collect(),
@@ -112,9 +117,9 @@ impl DiskRow {
     }
 }
 
-pub fn status(host: &Host) -> Listing {
+pub fn status(host: &Host, warnings: Vec<String>) -> Listing {
     let daemons = host.daemons.iter().map(|(daemon, _)| DaemonRow::of(host, daemon)).collect();
-    Listing::Status { package: host.package, daemons }
+    Listing::Status { package: host.package, daemons, warnings }
 }
 
 pub fn osds(host: &Host) -> Listing {

@@ -1,6 +1,7 @@
 //! The words between the deployer and a host: one line of JSON each. Both ends are the same build.
 
 use deploy_core::facts::Host;
+use deploy_core::outlook::{Endpoint, Readings};
 use deploy_core::takeover::Task;
 use deploy_core::{Failure, Step};
 use serde::de::DeserializeOwned;
@@ -20,6 +21,8 @@ pub enum Request {
     GatherFacts(Option<Vec<String>>),
     Take(Step, Files),
     Perform(Task),
+    /// Look for what will break later. The host has this name among the endpoints.
+    Inspect(String, Vec<Endpoint>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -44,6 +47,7 @@ pub enum Reply {
     Done(Files),
     /// The answer to a [`Task`].
     Performed(serde_json::Value),
+    Inspected(Readings),
     Failed(Failure),
 }
 

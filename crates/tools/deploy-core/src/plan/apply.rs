@@ -6,6 +6,7 @@ use super::monitors::Networks;
 use super::planner::{Planner, Stage};
 use crate::conf::Conf;
 use crate::disks::Record;
+use crate::doubts;
 use crate::erasure::data_pool;
 use crate::facts::{Host, Osd, Package};
 use crate::failure::Failure;
@@ -17,6 +18,8 @@ use std::collections::BTreeSet;
 
 /// As that of stock's dashboard.
 const DASHBOARD_PORT: u16 = 8443;
+/// Stands for a host in the warnings about the file as a whole.
+const FILE: &str = "cluster.toml";
 
 /// A host's OSDs that no line means.
 fn unwanted<'h>(host: &'h Host, desired: &'h HostSpec) -> impl Iterator<Item = &'h Record> {
@@ -45,6 +48,9 @@ impl Planner<'_> {
         nets.write(&mut conf);
         self.write_conf(conf);
         self.check_replica_hosts(spec, !has_daemons)?;
+        for doubt in doubts::of(spec) {
+            self.warn(FILE, doubt);
+        }
 
         for name in spec.hosts.keys() {
             match self.world.host(name)?.package {

@@ -3,6 +3,7 @@
 mod apply;
 mod cloud;
 mod drives;
+mod endpoints;
 mod hosts;
 mod line;
 mod monitors;

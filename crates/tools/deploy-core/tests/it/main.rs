@@ -5,6 +5,7 @@ mod backends;
 mod conf;
 mod designate;
 mod directories;
+mod doubts;
 mod erasure;
 mod openid;
 mod plans;

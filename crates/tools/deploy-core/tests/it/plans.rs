@@ -4,6 +4,7 @@ mod client_lib;
 mod drives;
 mod iscsi;
 mod osds;
+mod outlook;
 
 use deploy_core::conf::Conf;
 use deploy_core::cpu::{CpuChoice, CpuProposal, CpuReport, advice};

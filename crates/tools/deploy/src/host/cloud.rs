@@ -72,6 +72,13 @@ pub fn home() -> PathBuf {
     units::home(&Daemon::Cloud).into()
 }
 
+/// The values of one of the agent's flags.
+pub fn agent_flag(name: &str) -> Vec<String> {
+    let flags = read_trimmed(format!("{}.flags", units::home(&Daemon::Agent))).unwrap_or_default();
+    let prefix = format!("--{name}=");
+    flags.split(' ').filter_map(|flag| flag.strip_prefix(&prefix)).map(str::to_owned).collect()
+}
+
 fn has_tls_flag() -> bool {
     read_trimmed(home().with_extension("flags")).is_ok_and(|flags| flags.contains("--tls"))
 }

@@ -28,9 +28,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
     let is_supported = exists("/run/systemd/system") && exists("/var/lib/dpkg");
     ensure!(is_supported, "Platform is not supported: a host needs systemd and dpkg");
     let osds = records::all()?;
-    let mut daemons = units::set_up();
-    daemons.extend(osds.iter().filter_map(Record::ready).map(Daemon::Osd));
-    daemons.sort();
+    let daemons = units::all()?;
 
     let paths = paths.unwrap_or_else(devices::all);
     let package = setup::package()?;
@@ -44,6 +42,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         package,
         has_client_lib: setup::will_have_client_lib(package),
         uses_client_lib: cloud::uses_client_lib().filter(|_| daemons.contains(&Daemon::Agent)),
+        tunnel_address: cloud::agent_flag("tunnel-address").first().and_then(|text| text.parse().ok()),
         conf: setup::conf_text()?,
         pushed: setup::pushed(),
         stock_mds: daemons.iter().filter(|d| units::is_stock_mds(d)).cloned().collect(),

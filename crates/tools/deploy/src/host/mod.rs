@@ -19,6 +19,7 @@ mod mon;
 mod nfs;
 mod operator_tab;
 mod osd;
+mod outlook;
 pub mod passphrases;
 mod path_info;
 mod prepare;
@@ -37,6 +38,7 @@ mod units;
 pub use disk_jobs::serve as serve_disk_jobs;
 pub use facts::gather;
 pub use osd::prestart;
+pub use outlook::now_ms;
 pub use prepare::examine;
 pub use smart::collect as collect_smart;
 pub use system::new_uuid;
@@ -57,6 +59,7 @@ pub fn serve() -> io::Result<()> {
         let reply = match request {
             Request::GatherFacts(paths) => gather(paths).map(|host| Reply::Facts(host.into())),
             Request::Take(step, files) => take(&step, &files).map(Reply::Done),
+            Request::Inspect(host, endpoints) => outlook::inspect(&host, &endpoints).map(Reply::Inspected),
             Request::Perform(task) => takeover::perform(&task).map(Reply::Performed),
         };
         wire::send(&mut stdout(), &reply.unwrap_or_else(|e| Reply::Failed(wire::failure(e))))?;

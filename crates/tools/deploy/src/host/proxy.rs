@@ -1,4 +1,4 @@
-//! The HTTP proxy of the steward and the cloud, which their units read from an environment file.
+//! The HTTP proxy of the steward, the cloud and the S3 gateway, which their units read from an environment file.
 
 use super::system::{PROXY_FILE, exists, put, read_output, run};
 use super::{members, units};
@@ -47,6 +47,7 @@ pub fn set(desired: Option<&Proxy>, files: &Files) -> anyhow::Result<()> {
                 members::await_spare_if_any()?;
                 units::restart(&daemon)?;
             }
+            Daemon::S3 if is_outdated("loligo-s3.service", &environment)? => units::restart(&daemon)?,
             _ => {}
         }
     }

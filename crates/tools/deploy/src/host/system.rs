@@ -15,7 +15,7 @@ use tempfile::NamedTempFile;
 /// A wait ends with an error when nothing has changed for so long.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The environment with the HTTP proxy, as the units of the steward and the cloud read it.
+/// The environment with the HTTP proxy, as the daemons' units read it.
 pub const PROXY_FILE: &str = "/var/lib/loligo/proxy.env";
 
 static HAS_DEPLOYER: AtomicBool = AtomicBool::new(false);

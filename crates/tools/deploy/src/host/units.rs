@@ -1,15 +1,19 @@
 //! Daemons under systemd: their units, folders and states.
 
-use super::members;
 use super::system::{self, TIMEOUT, entries, exists, name_of, read_output, run, say, wait};
+use super::{members, records};
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::wire::Level;
 use anyhow::{Context, ensure};
+use deploy_core::disks::Record;
 use deploy_core::facts::State;
 use deploy_core::{Daemon, Failure};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+
+pub const BOOT_TARGET: &str = "multi-user.target";
 
 /// An empty file in the folder of an MDS that runs our program.
 pub const OUR_MDS: &str = "loligo";
@@ -65,6 +69,14 @@ pub fn set_up() -> Vec<Daemon> {
         exists(&format!("{}/{sign}", home(daemon)))
     })
     .collect()
+}
+
+/// Those of [`set_up`], and the OSDs.
+pub fn all() -> anyhow::Result<Vec<Daemon>> {
+    let mut daemons = set_up();
+    daemons.extend(records::all()?.iter().filter_map(Record::ready).map(Daemon::Osd));
+    daemons.sort();
+    Ok(daemons)
 }
 
 pub fn state(daemon: &Daemon) -> anyhow::Result<State> {
@@ -132,11 +144,34 @@ fn launch(daemon: &Daemon) -> anyhow::Result<()> {
     run(&["systemctl", "restart", &unit(daemon)]).map(drop).map_err(|e| explained(daemon, e))
 }
 
-pub fn start(daemon: &Daemon) -> anyhow::Result<()> {
-    if read_output(&["systemctl", "is-enabled", &unit(daemon)]).is_err() {
-        run(&["systemctl", "enable", &unit(daemon)])?;
-        system::sync()?;
+/// The units that start this one after a boot. `systemctl is-enabled` also counts links that a boot forgets.
+fn wanted_by(unit: &str) -> Vec<String> {
+    let has_link = |folder: &PathBuf| folder.join(unit).is_symlink();
+    let folders = entries("/etc/systemd/system").into_iter().filter(has_link);
+    folders.filter_map(|folder| name_of(&folder).strip_suffix(".wants").map(str::to_owned)).collect()
+}
+
+/// The unit that must be enabled before a boot starts this daemon: its own, or its target.
+pub fn missing_at_boot(daemon: &Daemon) -> Option<String> {
+    let unit = unit(daemon);
+    let targets = wanted_by(&unit);
+    let is_reached = |target: &String| target == BOOT_TARGET || !wanted_by(target).is_empty();
+    if targets.iter().any(is_reached) {
+        return None;
     }
+
+    Some(targets.into_iter().next().unwrap_or(unit))
+}
+
+pub fn start(daemon: &Daemon) -> anyhow::Result<()> {
+    // First its own unit, which then names its target.
+    for _ in 0..2 {
+        if let Some(unit) = missing_at_boot(daemon) {
+            run(&["systemctl", "enable", &unit])?;
+            system::sync()?;
+        }
+    }
+
     if state(daemon)?.runs() { Ok(()) } else { launch(daemon) }
 }
 

@@ -73,6 +73,13 @@ fn of_host(host: &str, survey: &Survey, inventory: &Inventory) -> Vec<Finding> {
         );
         findings.push(Finding::note(&subject, text));
     }
+    if survey.has_proxmox_conf {
+        let text = "Its ceph.conf is Proxmox's. Proxmox's guests keep their disks, but its pages and `pveceph` can \
+                    no longer make monitors or OSDs, or show an OSD's details. `loligo deploy config push` \
+                    replaces the link /etc/ceph/ceph.conf with a file, so make each later change of the \
+                    monitors in /etc/pve/ceph.conf, too.";
+        findings.push(Finding::note(&subject, text));
+    }
     if survey.package.is_none() {
         let text =
             "It has no dpkg. It gets loligo's program and units, but `loligo deploy` cannot manage it.";

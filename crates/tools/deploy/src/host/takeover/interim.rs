@@ -16,7 +16,7 @@ use std::path::Path;
 
 const UNITS: &str = "/etc/systemd/system";
 /// A host without Ceph's packages has none of their targets.
-const TARGET: &str = "multi-user.target";
+const TARGET: &str = units::BOOT_TARGET;
 const HEADING: &str = "# Written by `loligo takeover`, which removes it when it installs the package.";
 
 pub fn equip(conf: &str) -> anyhow::Result<()> {

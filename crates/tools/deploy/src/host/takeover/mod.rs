@@ -75,7 +75,10 @@ fn survey(fsid: &str, paths: &[String]) -> anyhow::Result<Survey> {
     }
 
     let private_options = stock::private_options(&daemons, &setup::conf_text()?.unwrap_or_default())?;
-    Ok(Survey { hostname: runtime::short_host(), package, daemons, obstacles, private_options, paths })
+    let has_proxmox_conf =
+        std::fs::read_link("/etc/ceph/ceph.conf").is_ok_and(|to| to.starts_with("/etc/pve"));
+    let hostname = runtime::short_host();
+    Ok(Survey { hostname, package, daemons, obstacles, private_options, has_proxmox_conf, paths })
 }
 
 /// What an OSD in this folder can store. Its file takes the whole file system only if that is mounted here.

@@ -93,6 +93,8 @@ pub fn obstacle(daemon: &StockDaemon, fsid: &str) -> anyhow::Result<Option<Failu
 /// The check protects loligo's daemon, which may have the unit's name by now.
 pub fn stop(daemon: &StockDaemon) -> anyhow::Result<()> {
     if is_there(daemon) {
+        // ceph-volume enables its OSDs for one boot at a time.
+        run(&["systemctl", "disable", "--runtime", &daemon.unit()])?;
         run(&["systemctl", "disable", "--now", &daemon.unit()])?;
         system::sync()?;
     }
