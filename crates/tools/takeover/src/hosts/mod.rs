@@ -2,6 +2,7 @@
 //!
 //! Ceph's daemons are stopped and put aside, but their programs and data are never changed.
 
+mod balancer;
 mod inventory;
 mod mdss;
 mod monitors;
@@ -74,6 +75,8 @@ impl Hosts<'_> {
     /// Installs the package, so that `loligo deploy` can manage the hosts. From the next start on, an OSD
     /// moves under the bucket that has its host's name.
     pub async fn hand_over(&self, cluster: &Cluster) -> anyhow::Result<()> {
+        balancer::keep_running(cluster).await?;
+
         let sessions = self.sessions();
         let inventory = Inventory::of(cluster).await?;
         let surveys = sessions.survey(&inventory.fsid, inventory.hosts()).await?;
