@@ -212,6 +212,13 @@ class Cloud:
         path = "/compute/v2.1/os-services"
         until("all agents are up", lambda: [service["state"] for service in self.api("GET", path)["services"]] == wanted, seconds)
 
+    def await_cold_start(self):
+        """The storage may be healthy before a cloud node has taken the shared address."""
+        until("the cluster is healthy", lambda: self.admin.holds("timeout 10 loligo ceph health | grep HEALTH_OK"), 400)
+        holds_address = f"ip -4 address | grep -F {SHARED_ADDRESS}/"
+        until("a cloud node leads", lambda: any(host.holds(holds_address) for host in self.hosts.values()))
+        self.await_agents()
+
     def await_identities(self):
         """Guests that start from now on are fenced by their host's identity."""
         line = "journalctl -u loligo-agent | grep 'all guests of this host have its identity'"

@@ -39,6 +39,6 @@ def story(lab: Lab) -> None:
         host.restore_link()
         host("ip link set host0 up")
 
-    until("the cluster is healthy", lambda: cloud.admin.holds("timeout 10 loligo ceph health | grep HEALTH_OK"), 400)
+    cloud.await_cold_start()
     guest.await_ssh()
     assert guest("cat /file") == "kept"

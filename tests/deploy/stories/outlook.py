@@ -23,7 +23,7 @@ osds = ["sdb"]
 def story(lab: Lab) -> None:
     hosts = one, two, three = lab.add("host1", "host2", "host3")
     write_file(one, FILE)
-    one(f"{APPLY} --yes")
+    one(f"{APPLY} --yes", "the bridge br-office of the physical network office is missing")
 
     def warnings() -> list[str]:
         rows = json.loads(one("loligo deploy status --json 2>/dev/null"))

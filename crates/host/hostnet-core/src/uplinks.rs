@@ -37,8 +37,8 @@ pub fn refused(plan: &Plan, links: &Value) -> BTreeMap<String, String> {
     plan.networks.iter().filter_map(|n| Some((n.id.clone(), reason(&n.wire)?))).collect()
 }
 
-/// Lines that keep the MTU of the operator's bridges, where it is above that of their networks. Linux lowers a
-/// bridge to its smallest port, unless somebody has changed the bridge's own MTU.
+/// Lines that keep the MTU of the operator's bridges, where it is above that of their networks. Linux
+/// lowers a bridge to its smallest port, unless somebody has changed the bridge's own MTU.
 pub fn pin_mtus(plan: &Plan, links: &Value) -> Vec<Line> {
     let mut lines = Vec::new();
     for network in &plan.networks {

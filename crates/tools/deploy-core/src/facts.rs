@@ -48,6 +48,9 @@ pub struct Host {
     pub hostname: String,
     /// Its addresses, without loopback.
     pub addresses: Vec<IpAddr>,
+    /// The names of its network devices.
+    #[serde(default)]
+    pub devices: BTreeSet<String>,
     /// The addresses that its name has on the deploying machine.
     pub resolved: Vec<IpAddr>,
     pub memory_mib: u64,
@@ -196,6 +199,9 @@ pub struct Cluster {
     pub memory_options: Vec<ConfigEntry>,
     #[serde(default)]
     pub osd_domain_pools: Vec<OsdDomainPool>,
+    /// The text of the last `cluster.toml` that was applied to its end.
+    #[serde(default)]
+    pub applied_file: Option<String>,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -2,6 +2,8 @@
 
 /// The cluster's configuration.
 pub const CONF: &str = "ceph.conf";
+/// The description of the cluster, unless a command names another file.
+pub const SPEC: &str = "cluster.toml";
 /// The monitors' key.
 pub const MON: &str = "ceph.mon.keyring";
 /// The administrator's key.

@@ -35,5 +35,5 @@ pub mod vlans;
 pub use facts::World;
 pub use failure::Failure;
 pub use plan::{Networks, Plan, Planner, Stage};
-pub use step::{Daemon, MdsProgram, Step};
+pub use step::{Daemon, Layer, MdsProgram, Step};
 pub use target::Target;

@@ -80,9 +80,7 @@ pub fn warnings(host: &str, endpoints: &[Endpoint], answers: &Answers) -> Vec<St
         all.push(format!("no boot would start {daemon}; run `systemctl enable {unit}`"));
     }
     for (network, bridge) in &answer.readings.missing_bridges {
-        all.push(format!(
-            "the bridge {bridge} of the physical network {network} is missing, so no port of that network works here"
-        ));
+        all.push(missing_bridge(network, bridge));
     }
 
     all.extend(clock_apart(answer, answers));
@@ -94,6 +92,10 @@ pub fn warnings(host: &str, endpoints: &[Endpoint], answers: &Answers) -> Vec<St
     }
 
     all
+}
+
+pub(crate) fn missing_bridge(network: &str, bridge: &str) -> String {
+    format!("the bridge {bridge} of the physical network {network} is missing, so no port of it works here")
 }
 
 /// Beside the host in the middle, since the deployer's own clock may be wrong.

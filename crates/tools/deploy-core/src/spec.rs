@@ -109,6 +109,8 @@ fn disks<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Disks>, D::Error> {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Spec {
+    #[serde(skip)]
+    pub text: String,
     /// The network of monitors and clients. It is optional if the host names resolve.
     pub public_network: Option<IpNet>,
     /// The network between OSDs. A host with OSDs needs an address in both networks.
@@ -247,10 +249,12 @@ impl Spec {
 
     /// Reads and checks a file's text. An unknown key is an error: a typing slip must not remove a disk.
     pub fn parse(text: &str) -> Result<Spec, String> {
-        let spec: Spec = toml::from_str(text).map_err(|e| {
+        let mut spec: Spec = toml::from_str(text).map_err(|e| {
             let hint = e.span().and_then(|span| text::look_alike(text, span.start));
             format!("{e}{}", hint.unwrap_or_default())
         })?;
+        spec.text = text.to_owned();
+
         spec.targets()?;
         spec.check_addresses()?;
         spec.check_tunnel_addresses()?;

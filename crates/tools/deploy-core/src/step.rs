@@ -69,6 +69,18 @@ pub enum MdsProgram {
     Stock,
 }
 
+/// The daemons that a shutdown stops together, in its order. Guests stop between the second and the third.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Layer {
+    /// They would send an alert for each daemon that stops.
+    Stewards,
+    /// The cloud would restart servers elsewhere, and an agent would report its guests as shut down for good.
+    Cloud,
+    /// Guests may use them.
+    Gateways,
+    FileSystems,
+}
+
 /// One piece of work on one host. Steps that ask the cluster run on a host in the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
@@ -171,6 +183,11 @@ pub enum Step {
     ServeDisks(String, bool),
     /// Gives the stewards these settings, in place of those that an earlier file had.
     ConfigureSteward(Described),
+    /// Fetches a backup store's key into a file of the working folder.
+    FetchBackupKey {
+        store: String,
+        file: String,
+    },
     /// Fetches the key for the cloud's records.
     FetchRecordsKey,
     /// Gives the stewards a login at the cloud.
@@ -246,6 +263,13 @@ pub enum Step {
     ReleaseOsds(Vec<u32>),
     /// Reboots the host. The deployer waits until it is back.
     Reboot,
+    /// Stops daemons until the next boot.
+    Halt(Layer),
+    /// Asks all guests to shut down, and cuts the power of those that run after so many seconds.
+    HaltGuests(u32),
+    PowerOff,
+    /// Stores the text of `cluster.toml` at the monitors.
+    KeepFile(String),
     /// Waits until all data has all its copies.
     AwaitClean,
     /// Tells the cluster's health.
@@ -310,6 +334,7 @@ impl Step {
             Step::AddMember(host, _) => vec![files::join(host)],
             Step::BackendPools(user, _) => vec![files::keyring(user)],
             Step::DiskUser(host) => vec![files::disk_keyring(host)],
+            Step::FetchBackupKey { file, .. } => vec![file.clone()],
             Step::FetchRecordsKey => vec![files::RECORDS_KEY.into()],
             Step::FetchLogin => vec![files::CLOUDS.into(), files::OPENRC.into()],
             Step::Admit(host, _) => vec![files::agent_secret(host)],
@@ -381,6 +406,7 @@ impl fmt::Display for Step {
             }
             Step::SetMirror(_, runs) => write!(f, "{} the mirror daemon", if *runs { "run" } else { "stop" }),
             Step::ConfigureSteward(_) => write!(f, "set targets, stores and schedules"),
+            Step::FetchBackupKey { store, .. } => write!(f, "fetch the key of the store {store}"),
             Step::FetchRecordsKey => write!(f, "fetch the key for the cloud's records"),
             Step::LinkSteward => write!(f, "give the steward its login to the cloud"),
             Step::RestoreDisks(_, from) => write!(f, "restore the cloud's disks from {from}"),
@@ -390,6 +416,13 @@ impl fmt::Display for Step {
             Step::SpareOsds(ids) => write!(f, "wait until the OSDs {ids:?} may stop"),
             Step::ReleaseOsds(ids) => write!(f, "end the maintenance of the OSDs {ids:?}"),
             Step::Reboot => write!(f, "reboot"),
+            Step::Halt(Layer::Stewards) => write!(f, "stop alerts and schedules"),
+            Step::Halt(Layer::Cloud) => write!(f, "stop the cloud and its agents"),
+            Step::Halt(Layer::Gateways) => write!(f, "stop the gateways"),
+            Step::Halt(Layer::FileSystems) => write!(f, "stop the file systems"),
+            Step::HaltGuests(seconds) => write!(f, "give the guests {seconds} s to shut down"),
+            Step::PowerOff => write!(f, "power off"),
+            Step::KeepFile(_) => write!(f, "keep a copy of the file in the cluster"),
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
             Step::OperatorUser(true) => write!(f, "make the Operator tab's user"),
             Step::OperatorUser(false) => write!(f, "remove the Operator tab's user"),

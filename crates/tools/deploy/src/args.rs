@@ -84,6 +84,12 @@ pub enum Command {
         #[arg(value_name = "HOST")]
         hosts: Vec<Target>,
     },
+    /// Shut all servers down, and power all hosts off. The next boot brings everything back
+    Shutdown {
+        /// Cut the power of a guest that has not shut down after so long
+        #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+        guest_timeout: u32,
+    },
     /// Show all hosts with their daemons, and warn of what will break later
     Status(Output),
     /// Write ceph.conf and the monitors' key of a new cluster

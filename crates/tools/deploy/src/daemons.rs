@@ -44,8 +44,8 @@ pub const DAEMONS: &[DaemonKind] = &[
     DaemonKind { command: "hostnet", unit: None, has_log_file: false, checks: &[] },
 ];
 
-/// The hook takes the place of stock's, so it serves stock's daemons on this host, too. Each is named in full:
-/// `ceph-*@` would match cephadm's units, which SIGHUP stops.
+/// The hook takes the place of stock's, so it serves stock's daemons on this host, too. Each is named in
+/// full: `ceph-*@` would match cephadm's units, which SIGHUP stops.
 const STOCK_WITH_LOG_FILE: [&str; 6] =
     ["ceph-mgr@", "ceph-mds@", "ceph-fuse@", "ceph-radosgw@", "ceph-rbd-mirror@", "cephfs-mirror@"];
 

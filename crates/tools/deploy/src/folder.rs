@@ -12,9 +12,6 @@ use std::path::{Path, PathBuf};
 /// One `NAME:DESTINATION` a line. These hosts get each new `mon_host`, and each upgrade.
 const HOSTS: &str = "ceph-deploy-hosts";
 
-/// The file that `check` takes unless one is named.
-pub const SPEC: &str = "cluster.toml";
-
 /// True for a folder from which `deploy` has changed a host.
 pub fn is_working_folder(dir: &Path) -> bool {
     dir.join(HOSTS).is_file()
@@ -31,7 +28,7 @@ pub fn choose(dir: &ClusterDir, begins_cluster: bool) -> anyhow::Result<Option<P
         return Ok(None);
     }
 
-    let has_own = [files::CONF, SPEC].iter().any(|name| Path::new(name).exists());
+    let has_own = [files::CONF, files::SPEC].iter().any(|name| Path::new(name).exists());
     ensure!(
         dir.flag().is_some() || !(begins_cluster || has_own),
         "{DIR_VARIABLE} names {shown}, but the current folder may be meant: give --dir, or unset {DIR_VARIABLE}"

@@ -226,6 +226,9 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
         Command::Reboot { hosts } => {
             once(hosts, Reach::All, |p, names| p.reboot(names, &runtime::short_host()))
         }
+        Command::Shutdown { guest_timeout } => {
+            once(vec![], Reach::All, move |p, _| p.shut_down(guest_timeout)).with_yes()
+        }
         Command::Status(output) => PlanRequest::new(&[], Reach::All, Work::Status(output)),
         Command::New { mons, public_network: public, cluster_network: cluster, fsid, .. } => {
             once(mons.hosts, Reach::Named, move |p, names| {

@@ -74,7 +74,7 @@ pub fn main(mut args: Args) -> i32 {
 
     match &command {
         Command::Check { file, output } => {
-            let checked = check::run(file.as_deref().unwrap_or(Path::new(folder::SPEC)), *output);
+            let checked = check::run(file.as_deref().unwrap_or(Path::new(files::SPEC)), *output);
             return checked.map_or_else(|e| refuse(&format!("{e:#}")), |()| 0);
         }
         Command::New { fsid: Some(fsid), .. } => new_fsid = fsid.to_string(),
@@ -270,6 +270,7 @@ fn describe_steps(stage: &Stage) -> Vec<(&str, String)> {
                 .collect();
         }
         Stage::WriteConf(_) => format!("write {}", files::CONF),
+        Stage::WriteSpec(_) => format!("write {}", files::SPEC),
         Stage::NewMonKey => format!("write {}", files::MON),
         Stage::NewBackupKey(file) => {
             format!("write {file}; keep a copy elsewhere, since no backup opens without it")
@@ -298,13 +299,18 @@ fn confirm(needs_yes: bool) -> anyhow::Result<()> {
 }
 
 fn execute(plan: &Plan, fleet: &mut Fleet, folder: &Folder, report: &Report) -> anyhow::Result<Vec<Failure>> {
+    let mut failures = Vec::new();
     for stage in &plan.stages {
         match stage {
-            Stage::Hosts(steps) => match fleet.take(steps)? {
-                failures if failures.is_empty() => continue,
-                failures => return Ok(failures),
-            },
+            Stage::Hosts(steps) => {
+                failures.extend(fleet.take(steps)?);
+                if failures.is_empty() || plan.survives_failures {
+                    continue;
+                }
+                break;
+            }
             Stage::WriteConf(text) => _ = folder.store(files::CONF, text)?,
+            Stage::WriteSpec(text) => _ = folder.store(files::SPEC, text)?,
             Stage::NewMonKey => {
                 let name = AuthName::parse("mon.").context("the monitors' name")?;
                 let keyring = Keyring::generate(name, KeyType::Aes, &[("mon", "allow *")], &runtime::System);
@@ -324,5 +330,5 @@ fn execute(plan: &Plan, fleet: &mut Fleet, folder: &Folder, report: &Report) -> 
         describe_steps(stage).iter().for_each(|(name, step)| report.say(name, Level::Info, step));
     }
 
-    Ok(vec![])
+    Ok(failures)
 }

@@ -17,7 +17,7 @@ pub struct Timeouts {
     /// A ready connection without any byte read for this long is broken; zero for never.
     pub idle: Duration,
     /// A connection is broken when the peer's kernel has taken none of the written bytes for so long. That
-    /// includes a peer that does not read. `None` leaves it to TCP, which gives up after a quarter of an hour.
+    /// includes a peer that does not read. `None` leaves it to TCP, which waits a quarter of an hour.
     pub undelivered: Option<Duration>,
     /// How long the state of an accepted stateful session that lost its transport is kept for a peer who may
     /// return.

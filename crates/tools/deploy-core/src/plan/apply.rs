@@ -18,8 +18,6 @@ use std::collections::BTreeSet;
 
 /// As that of stock's dashboard.
 const DASHBOARD_PORT: u16 = 8443;
-/// Stands for a host in the warnings about the file as a whole.
-const FILE: &str = "cluster.toml";
 
 /// A host's OSDs that no line means.
 fn unwanted<'h>(host: &'h Host, desired: &'h HostSpec) -> impl Iterator<Item = &'h Record> {
@@ -49,8 +47,9 @@ impl Planner<'_> {
         self.write_conf(conf);
         self.check_replica_hosts(spec, !has_daemons)?;
         for doubt in doubts::of(spec) {
-            self.warn(FILE, doubt);
+            self.warn(files::SPEC, doubt);
         }
+        self.warn_of_drift(spec);
 
         for name in spec.hosts.keys() {
             match self.world.host(name)?.package {
@@ -111,6 +110,11 @@ impl Planner<'_> {
         let dashboards = self.dashboards(spec)?;
         self.disk_services(spec)?;
         self.stewards(spec, dashboards)?;
+
+        // It comes last, so that the next `apply` takes nothing that is still to do for somebody's change.
+        if self.world.cluster().and_then(|cluster| cluster.applied_file.as_ref()) != Some(&spec.text) {
+            self.at_monitor(Step::KeepFile(spec.text.clone()))?;
+        }
         self.at_monitor(Step::Health)
     }
 

@@ -7,6 +7,7 @@ use crate::directories::Directories;
 use crate::facts::{Host, Package};
 use crate::failure::Failure;
 use crate::files;
+use crate::outlook;
 use crate::reserved::reservation;
 use crate::spec::{CLIENT_LIB, Hypervisor, NOVNC, Role, Spec};
 use crate::step::{Daemon, Step};
@@ -273,6 +274,12 @@ impl<'w> Planner<'w> {
 
             let mut flags = vec![format!("--cloud={urls}"), format!("--host={agent}"), hypervisor.into()];
             flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
+            for (network, bridge) in &host.bridges {
+                if !self.world.host(agent)?.devices.contains(bridge) {
+                    self.warn(agent, outlook::missing_bridge(network, bridge));
+                }
+            }
+
             if self.gets_client_lib(spec, agent)? {
                 flags.push(format!("--client-lib={CLIENT_LIB}"));
             }

@@ -1,4 +1,4 @@
-//! The addresses and ports at which the hosts must reach each other, as `docs/reference/security.md` lists them.
+//! The addresses and ports at which hosts must reach each other, as `docs/reference/security.md` lists them.
 
 use super::planner::Planner;
 use crate::facts::Host;

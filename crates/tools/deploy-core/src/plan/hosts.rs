@@ -93,7 +93,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// `config pull`: from the first host that has a `ceph.conf`.
+    /// `config pull`: from the first host that has a `ceph.conf`. A missing `cluster.toml` comes along.
     pub fn pull_conf(&mut self, names: &[&str]) -> Result<(), Failure> {
         let Some(text) = names.iter().find_map(|n| self.world.host(n).ok()?.conf.as_ref()) else {
             names.iter().try_for_each(|n| self.world.host(n).map(drop))?;
@@ -105,7 +105,14 @@ impl Planner<'_> {
             return Err(differs(files::CONF, &difference));
         }
 
+        let mut clusters = names.iter().filter_map(|name| self.world.host(name).ok()?.cluster.as_ref());
+        let cluster = clusters.find(|cluster| theirs.fsid() == Some(&cluster.fsid));
+        let applied = cluster.and_then(|cluster| cluster.applied_file.clone());
+
         self.write_conf(theirs);
+        if let Some(text) = applied.filter(|_| !self.files.contains(files::SPEC)) {
+            self.local(Stage::WriteSpec(text));
+        }
         Ok(())
     }
 

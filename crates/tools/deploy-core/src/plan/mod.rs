@@ -2,6 +2,7 @@
 
 mod apply;
 mod cloud;
+mod drift;
 mod drives;
 mod endpoints;
 mod hosts;
@@ -13,6 +14,7 @@ mod osds;
 mod planner;
 mod proxy;
 mod reboot;
+mod shutdown;
 mod steward;
 mod upgrade;
 

@@ -18,6 +18,8 @@ pub enum Stage {
     Hosts(BTreeMap<String, Vec<Step>>),
     /// Writes the working folder's `ceph.conf`.
     WriteConf(String),
+    /// Writes the working folder's `cluster.toml`.
+    WriteSpec(String),
     /// Writes a new key for the monitors into the working folder.
     NewMonKey,
     /// Writes a new key for backups into this file of the working folder.
@@ -40,6 +42,8 @@ pub struct Plan {
     pub warnings: Vec<(String, String)>,
     /// What is deleted for good. The operator is asked first.
     pub losses: Vec<String>,
+    /// Later stages run although a host has failed.
+    pub survives_failures: bool,
 }
 
 /// Builds a [`Plan`]. After an error the plan is worth nothing.

@@ -12,6 +12,19 @@ use steward_core::{Described, Gateway};
 const ISCSI_PORT: u16 = 3260;
 
 impl Planner<'_> {
+    /// A working folder that was lost gets the keys of its stores back, since a new key would open no backup.
+    fn fetch_backup_keys(&mut self, described: &Described) -> Result<(), Failure> {
+        let Some(last) = self.last_spec().map(|spec| spec.steward()) else { return Ok(()) };
+        for (name, store) in &described.stores {
+            let Some(file) = store.get("key_file").and_then(|file| file.as_str()) else { continue };
+            let is_known = last.stores.get(name).is_some_and(|known| known.get("url") == store.get("url"));
+            if is_known && !self.files.contains(file) {
+                self.at_monitor(Step::FetchBackupKey { store: name.clone(), file: file.to_owned() })?;
+            }
+        }
+        Ok(())
+    }
+
     fn need_files(&self, described: &Described) -> Result<(), Failure> {
         match described.files().iter().find(|file| !self.files.contains(*file)) {
             Some(file) => Err(Failure::new(format!("{file} is missing"), "put it into the working folder")),
@@ -67,6 +80,7 @@ impl Planner<'_> {
                 .insert(format!("{}{name}", Gateway::DASHBOARD), Gateway { address, tls: true });
         }
 
+        self.fetch_backup_keys(&described)?;
         for file in described.key_files() {
             if self.files.insert(file.clone()) {
                 self.local(Stage::NewBackupKey(file));

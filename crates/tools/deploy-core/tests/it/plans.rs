@@ -1,10 +1,12 @@
 //! Plans and refusals for a cluster of three hosts. `tests/deploy` runs such plans on real ones.
 
 mod client_lib;
+mod drift;
 mod drives;
 mod iscsi;
 mod osds;
 mod outlook;
+mod shutdown;
 
 use deploy_core::conf::Conf;
 use deploy_core::cpu::{CpuChoice, CpuProposal, CpuReport, advice};
@@ -143,7 +145,7 @@ fn has_in_order(text: &str, parts: &[&str]) {
 const IDLE: &str = "a: gather keys; \na: serve the web page at 10.0.0.0:8443; \
     b: serve the web page at 10.0.0.1:8443; c: serve the web page at 10.0.0.2:8443; \n\
     a: set targets, stores and schedules; \na: run the steward; b: run the steward; \
-    c: run the steward; \na: check the cluster's health; ";
+    c: run the steward; \na: keep a copy of the file in the cluster; \na: check the cluster's health; ";
 
 #[test]
 fn monitors_hosts_serve_the_web_page_unless_the_cloud_does_or_the_file_forbids_it() {

@@ -13,6 +13,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tempfile::NamedTempFile;
 
+/// The config-key with the text of the last `cluster.toml`.
+const APPLIED_FILE: &str = "deploy/cluster.toml";
+
 /// The time in which the warnings of a start should pass.
 const SETTLING: Duration = Duration::from_secs(15);
 
@@ -152,6 +155,7 @@ impl Ceph {
                 .map(entry)
                 .filter(|e| MEMORY_OPTIONS.contains(&&*e.name))
                 .collect(),
+            applied_file: self.query(&["config-key", "get", APPLIED_FILE]).ok(),
             has_own_ports: addresses
                 .any(|a| ![":3300", ":6789"].iter().any(|port| text(&a["addr"]).ends_with(port))),
             fsid: text(&mons["fsid"]).into(),
@@ -167,6 +171,13 @@ impl Ceph {
                 .collect::<Option<_>>()
                 .context("an OSD has no number")?,
         })
+    }
+
+    /// The monitors refuse a file above `mon_config_key_max_entry_size`, which does no harm to the cluster.
+    pub fn keep_file(&self, text: &str) {
+        if let Err(e) = self.feed(&["config-key", "set", APPLIED_FILE, "-i", "-"], text) {
+            say(Level::Warning, &format!("the cluster has no copy of this file: {e:#}"));
+        }
     }
 
     pub fn drop_mon(&self, name: &str) -> anyhow::Result<()> {

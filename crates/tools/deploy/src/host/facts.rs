@@ -1,7 +1,7 @@
 //! The facts that a host tells. Looking changes nothing.
 
 use super::cluster::{Ceph, own_mon};
-use super::system::{exists, wait};
+use super::system::{entries, exists, name_of, wait};
 use super::{cloud, devices, members, path_info, records, setup, units};
 use anyhow::{Context, ensure};
 use deploy_core::Daemon;
@@ -36,6 +36,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         cluster: cluster()?,
         hostname: runtime::short_host(),
         addresses: runtime::listen::own_addresses()?.into_iter().filter(|ip| !ip.is_loopback()).collect(),
+        devices: entries("/sys/class/net").iter().map(|device| name_of(device)).collect(),
         resolved: vec![],
         memory_mib: memory_mib()?,
         cpus: std::thread::available_parallelism()?.get().try_into()?,

@@ -29,6 +29,7 @@ mod records;
 mod secrets;
 mod setup;
 mod shared_address;
+mod shutdown;
 mod smart;
 mod steward;
 mod system;
@@ -121,6 +122,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::StartSteward(monitor) => steward::start(monitor)?,
         Step::SetMirror(monitor, runs) => steward::set_mirror(monitor, *runs)?,
         Step::ConfigureSteward(described) => steward::configure(described, files)?,
+        Step::FetchBackupKey { store, file } => given = [(file.clone(), steward::backup_key(store)?)].into(),
         Step::FetchRecordsKey => {
             given = [(files::RECORDS_KEY.into(), members::query(&["records-key"])?)].into()
         }
@@ -132,6 +134,10 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::SpareOsds(ids) => reboot::spare_osds(ids)?,
         Step::ReleaseOsds(ids) => reboot::release_osds(ids)?,
         Step::Reboot => reboot::begin()?,
+        Step::Halt(layer) => shutdown::halt(*layer)?,
+        Step::HaltGuests(seconds) => shutdown::halt_guests(*seconds)?,
+        Step::PowerOff => shutdown::power_off()?,
+        Step::KeepFile(text) => Ceph::admin()?.keep_file(text),
         Step::CloudPools => given = cloud::make_pools()?,
         Step::OperatorUser(is_granted) => given = operator_tab::set_user(*is_granted)?,
         Step::OperatorKey(_) => operator_tab::set_key(files.get(files::OPERATOR))?,

@@ -1,4 +1,4 @@
-//! The HTTP proxy of the steward, the cloud and the S3 gateway, which their units read from an environment file.
+//! The HTTP proxy of the steward, the cloud and the S3 gateway, which their units read from a file.
 
 use super::system::{PROXY_FILE, exists, put, read_output, run};
 use super::{members, units};

@@ -8,12 +8,17 @@ use super::{setup, units};
 use crate::package::THIS_PROGRAM;
 use crate::wire::{Files, Level};
 use anyhow::Context;
+use data_encoding::HEXLOWER;
 use deploy_core::Daemon;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
-use steward_core::{CloudLink, Described, Entry, keys};
+use steward_core::{CloudLink, Described, Entry, StoreSettings, keys};
 use tempfile::NamedTempFile;
 
+/// The config-key with the [`digests`] as the last `apply` has left them.
+const APPLIED_DIGESTS: &str = "deploy/steward-digests";
 const HOME: &str = "/var/lib/loligo/steward";
 pub const MIRROR_HOME: &str = "/var/lib/loligo/mirror";
 /// It has the monitor's key anyway.
@@ -87,7 +92,44 @@ fn entries(described: &Described, files: &Files) -> anyhow::Result<NamedTempFile
 
 pub fn configure(described: &Described, files: &Files) -> anyhow::Result<()> {
     let file = entries(described, files)?;
-    Ceph::admin()?.run_tool("steward", &["configure", "--packaged", &file.path().to_string_lossy()]).map(drop)
+    let ceph = Ceph::admin()?;
+
+    let noted = ceph.query(&["config-key", "get", APPLIED_DIGESTS]).ok();
+    let noted: BTreeMap<String, String> =
+        noted.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+    let before = digests(&ceph)?;
+    ceph.run_tool("steward", &["configure", "--packaged", &file.path().to_string_lossy()])?;
+    let after = digests(&ceph)?;
+
+    for (key, digest) in &noted {
+        if before.get(key) != Some(digest) && before.get(key) != after.get(key) {
+            let name = key.trim_start_matches(keys::PREFIX);
+            say(
+                Level::Warning,
+                &format!("{name} was changed after the last apply, and this file undoes that"),
+            );
+        }
+    }
+
+    if after != noted {
+        ceph.feed(&["config-key", "set", APPLIED_DIGESTS, "-i", "-"], &serde_json::to_string(&after)?)?;
+    }
+    Ok(())
+}
+
+/// Those of the settings that a file has made. Some of them hold secrets.
+fn digests(ceph: &Ceph) -> anyhow::Result<BTreeMap<String, String>> {
+    let stored: BTreeMap<String, String> =
+        serde_json::from_str(&ceph.query(&["config-key", "dump", keys::PREFIX])?)?;
+    let of_file = stored.iter().filter(|(key, _)| Described::has_set(&stored, key));
+    Ok(of_file.map(|(key, value)| (key.clone(), HEXLOWER.encode(&Sha256::digest(value)))).collect())
+}
+
+pub fn backup_key(store: &str) -> anyhow::Result<String> {
+    let stored = Ceph::admin()?.query(&["config-key", "get", &StoreSettings::key(store)]);
+    let stored = stored
+        .with_context(|| format!("the cluster has no key of the store {store}: bring its file back"))?;
+    Ok(serde_json::from_str::<StoreSettings>(&stored)?.key + "\n")
 }
 
 pub fn link(openrc: &str, records_key: &str) -> anyhow::Result<()> {

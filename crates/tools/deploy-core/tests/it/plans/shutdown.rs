@@ -1,0 +1,25 @@
+//! `deploy shutdown`.
+
+use super::{has_in_order, host, plan, running};
+use deploy_core::facts::State;
+use deploy_core::{Daemon, Failure};
+
+#[test]
+fn guests_stop_after_the_cloud_and_before_the_storage_also_without_a_quorum() {
+    let mut world = running();
+    host(&mut world, "b").daemons.push((Daemon::Agent, State::Running));
+    world.hosts.insert("c".into(), Err(Failure::new("no route", "")));
+    world.hosts.values_mut().flatten().for_each(|host| host.cluster = None);
+
+    let text = plan(&world, |p| p.shut_down(45));
+    let steps = [
+        "b: stop alerts and schedules; \n",
+        "a: stop the cloud and its agents; b: stop the cloud and its agents; \n",
+        "b: give the guests 45 s to shut down; \n",
+        "stop the gateways; \n",
+        "stop the file systems; \n",
+        "a: power off; b: power off; \n",
+        "it is left as it is: no route",
+    ];
+    has_in_order(&text, &steps);
+}
