@@ -98,7 +98,10 @@ impl World {
 
     /// Gives a dead OSD's number to a new, empty disk.
     pub(super) fn replace_disk(&mut self, osd: usize) -> bool {
-        self.order_final("osd destroy-actual", osd);
+        // The OSD's last request to boot may arrive after its death, and after `osd down`.
+        if !self.order_final("osd destroy-actual", osd) && self.osdmap().is_up(OsdId(osd as i32)) {
+            self.order_final("osd destroy-actual", osd);
+        }
 
         let bytes = self.disk_bytes(osd);
         let mut node = OsdNode::new(osd, self.fsid, bytes, &mut self.cruelty.rng);

@@ -51,6 +51,12 @@ fn faults_that_last_lose_nothing() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
+fn a_disk_is_replaced_whose_osd_has_just_asked_to_boot() {
+    assert_eq!(guard(913_231, Options { cruel: true, ..Options::default() }).violation, None);
+}
+
+#[test]
 fn a_failed_host_costs_three_seconds() {
     for seed in testkit::seeds([1]) {
         let outcome = guard(seed, Options { outages: true, ..Options::default() });
