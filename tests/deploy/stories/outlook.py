@@ -39,7 +39,8 @@ def story(lab: Lab) -> None:
     expect()
 
     three("systemctl -q disable ceph-osd.target ceph-mon@host3")
-    expect("host3: no boot would start mon.host3; run `systemctl enable ceph-mon@host3.service`", "host3: no boot would start osd.")
+    no_boot = "host3: no boot would start"
+    expect(f"{no_boot} mon.host3; run `systemctl enable ceph-mon@host3.service`", f"{no_boot} osd.")
     one("loligo deploy status", "[host3] warning: no boot would start osd.", "systemctl enable ceph-osd.target")
     three("systemctl -q enable ceph-osd.target ceph-mon@host3")
 
