@@ -49,6 +49,29 @@ def test_a_join_file_has_no_secret_and_ends_when_it_is_replaced_or_withdrawn(sit
     loligo_refuses(1, "member add` again", "cloud join", tmp_path / "second", "--dir", tmp_path / "c")
 
 
+def test_a_join_file_works_once_and_an_interrupted_join_can_be_repeated(site, tmp_path):
+    addresses = [f"127.0.0.1:{free_port()}", "--peer", f"127.0.0.1:{free_port()}"]
+    if "127.0.0.1" not in loligo("cloud member list --dir", site.dir).splitlines()[1].split()[-1]:
+        addresses += ["--own-peer", f"127.0.0.1:{free_port()}"]
+    loligo("cloud member add c", *addresses, "--dir", site.dir, "--out", "file")
+
+    loligo_refuses(1, "has a store already", "cloud join file --dir", site.dir / "cloud")
+
+    # This join fetches the secret, and then fails.
+    (tmp_path / "first/cloud.conf").mkdir(parents=True)
+    loligo_refuses(1, "cannot write", "cloud join file --dir first")
+    loligo_refuses(1, "was used already", "cloud join file --dir second")
+
+    (tmp_path / "first/cloud.conf").rmdir()
+    loligo("cloud join file --dir first")
+    assert (tmp_path / "first/secret").read_text() == (site.dir / "cloud/secret").read_text()
+    assert not (tmp_path / "first/join-claim").exists()
+
+    loligo_refuses(1, "was used already", "cloud join file --dir second")
+    assert not (tmp_path / "second").exists()
+    loligo("cloud member remove c --dir", site.dir)
+
+
 def test_all_tools_work_when_admin_has_a_second_factor(site):
     admin = Login.administrator(site.dir)
     enrolment = {"secret": SECRET, "passcode": passcode(), "password": admin.openrc["OS_PASSWORD"]}

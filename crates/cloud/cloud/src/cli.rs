@@ -6,6 +6,7 @@ use crate::backend_cli::BackendCommand;
 use crate::directory::cli::DirectoryCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Reserve};
+use crate::invitations::{Claim, Invitation};
 use crate::join_file::{Access, JoinFile};
 use crate::random::random;
 use crate::{admin_credential, admin_reset, backup, hosts};
@@ -145,7 +146,7 @@ struct Add {
     /// IP:PORT at which other members will reach it [default: the next port]
     #[arg(long)]
     peer: Option<SocketAddr>,
-    /// The join file to write. For an hour it gives the cloud's secret
+    /// The join file to write. It gives the cloud's secret once, within an hour
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// While this member is the only one: its own address for clients [default: that of --listen]
@@ -268,7 +269,7 @@ fn add(dir: &Path, Add { name, address, peer, out, own_address, own_peer }: Add)
     };
 
     let (access, warning) = match invitation {
-        Some(invitation) => (Access::Invitation(invitation), "gives the cloud's secret for an hour"),
+        Some(invitation) => (Access::Invitation(invitation), "gives the cloud's secret once, within an hour"),
         None => (Access::Files(CommonFiles::read(dir)?), "holds the cloud's secret"),
     };
     write_secret(
@@ -299,13 +300,33 @@ fn remove(dir: &Path, name: String) -> anyhow::Result<()> {
 async fn join(dir: &Path, file: &Path) -> anyhow::Result<()> {
     let opened = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
     let join = JoinFile::read(opened).with_context(|| format!("{} is no join file", file.display()))?;
-    let files = match join.access {
-        Access::Files(files) => files,
-        Access::Invitation(invitation) => invitation.redeem().await?,
-    };
+    match join.access {
+        Access::Files(files) => files.make_folder(dir, Some(&join.member), &Stored::new())?,
+        Access::Invitation(invitation) => join_by_invitation(dir, &join.member, &invitation).await?,
+    }
 
-    files.make_folder(dir, Some(&join.member), &Stored::new())?;
     Ok(say::line(&format!("{} joins when `loligo cloud --dir {}` runs", join.member.name, dir.display()))?)
+}
+
+async fn join_by_invitation(dir: &Path, member: &MemberFile, invitation: &Invitation) -> anyhow::Result<()> {
+    // A wrong folder must not use the invitation up.
+    folder::check_has_no_store(dir)?;
+    let is_new_folder = !dir.exists();
+
+    let claim = Claim::of(dir)?;
+    match invitation.redeem(&claim).await? {
+        Ok(files) => {
+            files.make_folder(dir, Some(member), &Stored::new())?;
+            claim.remove()
+        }
+        Err(refusal) => {
+            if is_new_folder {
+                claim.remove()?;
+                fs::remove_dir(dir).with_context(|| format!("cannot remove {}", dir.display()))?;
+            }
+            Err(anyhow::anyhow!(refusal.explain()))
+        }
+    }
 }
 
 /// The daemon may write only in its folder, so the file is copied from there.

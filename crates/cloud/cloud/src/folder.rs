@@ -98,6 +98,11 @@ pub fn has_store(dir: &Path) -> bool {
     store::inspect(dir, Cloud::NEWEST_LEVEL) != store::Held::Nothing
 }
 
+pub fn check_has_no_store(dir: &Path) -> anyhow::Result<()> {
+    ensure!(!has_store(dir), "{} has a store already: move that folder away, or name another", dir.display());
+    Ok(())
+}
+
 /// An identity for a new store.
 pub fn new_node() -> NodeId {
     NodeId(System::random_u64() | 1)
@@ -156,11 +161,7 @@ impl CommonFiles {
     /// comes last, so a call that was cut off can be repeated.
     pub fn make_folder(&self, dir: &Path, joins: Option<&MemberFile>, keys: &Stored) -> anyhow::Result<()> {
         let secret = self.secret()?;
-        ensure!(
-            !has_store(dir),
-            "{} has a store already: move that folder away, or name another",
-            dir.display()
-        );
+        check_has_no_store(dir)?;
 
         let is_same = |old: &str| Secrets::parse(old).is_some_and(|old| old.first() == secret.first());
         let is_other = read_optional(&dir.join(SECRET))?.is_some_and(|old| !is_same(&old));

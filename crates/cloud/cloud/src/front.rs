@@ -49,8 +49,9 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     if request.path == RECORDS_PATH && request.method == Method::Get {
         return records(&shell, request).await.into();
     }
-    if let Some(id) = request.path.strip_prefix(invitations::PATH).filter(|_| request.method == Method::Get) {
-        return invitations::serve(&shell, id).into();
+    if let Some(rest) = request.path.strip_prefix(invitations::PATH).filter(|_| request.method == Method::Get)
+    {
+        return invitations::serve(&shell, rest).into();
     }
 
     let raft_group = &shell.requests.raft_group;
