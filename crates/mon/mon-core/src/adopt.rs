@@ -62,6 +62,7 @@ pub fn adopt(
     }
 
     let level = begin_for(keys, &map);
+    crate::auth::ciphers::begin_with_aes(keys);
     map.crc = None;
     keys.insert(num_key("osdmap/full/", epoch.into()), map.to_bytes(Release::at(level).map_features(&map)));
     keys.insert("auth/max_global_id".to_owned(), encoded(&(u64::from(now.sec) * IDS_PER_SECOND)));

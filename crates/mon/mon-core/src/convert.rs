@@ -129,6 +129,7 @@ pub fn convert(store: &CephStore, mon: &EntityAuth, env: &dyn Env) -> Result<Con
         options: MonConfig::default(),
     };
     let mut keys = mkfs(&config, env).map_err(ConvertError::Refused)?;
+    crate::auth::ciphers::begin_with_aes(&mut keys);
 
     convert_auth(store, &mut keys)?;
     keys.insert("auth/entity/mon.".into(), encoded(mon));

@@ -130,6 +130,7 @@ impl MonCore {
             announced: BTreeMap::new(),
             staleness: None,
             sessions: BTreeMap::new(),
+            auth_epoch: view.auth.epoch(),
             unproposed: None,
         };
 
@@ -322,6 +323,7 @@ impl MonCore {
             MonEvent::LocalCommand { token, command } => self.local_command(token, command),
             MonEvent::NeedGlobalIds => self.request_global_ids(),
             MonEvent::PendingKeyUsed(used) => self.pending_key_used(used),
+            MonEvent::StockDaemon(entity) => self.stock_daemon_asked(entity),
             MonEvent::WorkerRequests(requests) => self.submit_work(requests),
             MonEvent::WorkerAt(addrs) => self.worker_at(addrs),
             MonEvent::Volumes(report) => self.volumes_reported(report),

@@ -60,6 +60,8 @@ pub struct MemberReport {
     pub used_pending: Option<UsedPending>,
     /// Its oldest client, if that has changed. From storage level 5 on.
     pub oldest_client: Option<OldClient>,
+    /// As [`MonEvent::StockDaemon`]. From storage level 5 on.
+    pub stock_daemon: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -150,6 +152,8 @@ pub enum MonEvent {
     NeedGlobalIds,
     /// A login used a pending key.
     PendingKeyUsed(UsedPending),
+    /// This principal has asked for its rotating secrets, and has not said that it reads `aes256k`.
+    StockDaemon(String),
     /// The manager has requests for its worker, which has no key yet.
     WorkerRequests(Vec<WorkerRequest>),
     /// The worker has logged in with these addresses.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use cephx::caps::{MdsCap, MgrCap, MonCap, OsdCap};
 use cephx::crypto::{CryptoKey, KeyType};
 use cephx::env::Env;
-use cephx::keyserver::{EntityAuth, KeyServerData};
+use cephx::keyserver::{AuthConfig, EntityAuth, KeyServerData};
 use cephx::proto::AuthName;
 use levels::{Level, StorageLevel};
 use replica::{Batch, VERSION_KEY, encoded, num_key};
@@ -91,7 +91,8 @@ pub fn mkfs_at(
     }
 
     let mut rotating = KeyServerData::default();
-    rotating.rotate(&c.options.auth, env);
+    let service_key_type = if level >= StorageLevel::V5 { KeyType::Aes256k } else { KeyType::Aes };
+    rotating.rotate(&AuthConfig { service_key_type, ..c.options.auth.clone() }, env);
     for (service, r) in rotating.rotating_secrets {
         b.put(format!("auth/rotating/{service}"), encoded(&r));
     }

@@ -168,7 +168,11 @@ pub fn rebuild(c: RebuildConfig, env: &dyn Env) -> Result<Rebuilt, RebuildError>
     }
     keys.insert(num_key(GAP, epoch.0.into()), encoded(&last.epoch));
 
-    begin_at(&mut keys, c.level.max(level_needed(&last)));
+    let level = c.level.max(level_needed(&last));
+    begin_at(&mut keys, level);
+    if level < StorageLevel::V5 {
+        crate::auth::ciphers::begin_with_aes(&mut keys);
+    }
 
     let mut map = ended(&last, epoch, &c.stopped, env)?;
     let to_create = c.pgs.map_or_else(Vec::new, |pgs| missing(&map, &pgs));

@@ -32,6 +32,8 @@ pub struct Session {
     pub handed: BTreeSet<u64>,
     /// When the leader was last handed a message that has no answer.
     pub handed_at: Option<Utime>,
+    /// Rotating secrets were wiped since its login.
+    pub is_outdated: bool,
 }
 
 impl Session {
@@ -49,6 +51,7 @@ impl Session {
             hostname: String::new(),
             handed: BTreeSet::new(),
             handed_at: None,
+            is_outdated: false,
         }
     }
 

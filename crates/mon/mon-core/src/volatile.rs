@@ -31,6 +31,8 @@ pub struct VolatileState {
     pub(crate) staleness: Option<String>,
     /// Sessions with this monitor.
     pub sessions: BTreeMap<SessionId, Session>,
+    /// The auth service's epoch at the last tick.
+    pub(crate) auth_epoch: u64,
     /// Since when a proposal has been in flight, and how many changes wait.
     pub(crate) unproposed: Option<(Utime, u64)>,
 }

@@ -64,7 +64,7 @@ impl Decode for Peer {
 
 impl Encode for MemberReport {
     fn encode(&self, e: &mut Encoder) {
-        let version = if self.oldest_client.is_some() { 4 } else { 3 };
+        let version = if self.oldest_client.is_some() || self.stock_daemon.is_some() { 4 } else { 3 };
         e.versioned(version, 1, |e| {
             e.put(&self.name);
             e.put(&self.metadata);
@@ -79,10 +79,16 @@ impl Encode for MemberReport {
             }
             e.u64(self.wants_global_ids.unwrap_or(0));
 
+            if version < 4 {
+                return;
+            }
+
+            e.bool(self.oldest_client.is_some());
             if let Some(client) = &self.oldest_client {
                 e.u8(client.release);
                 e.put(&client.who);
             }
+            e.put(&self.stock_daemon.clone().unwrap_or_default());
         });
     }
 }
@@ -111,11 +117,23 @@ impl Decode for MemberReport {
 
         let incarnation = if v >= 3 { d.u64()? } else { 0 };
         let wants_global_ids = wants.then_some(incarnation);
-        let oldest_client = match v >= 4 {
+        let oldest_client = match v >= 4 && d.bool()? {
             true => Some(OldClient { release: d.u8()?, who: text(&mut d, "client")? }),
             false => None,
         };
-        Ok(MemberReport { name, metadata, mgr_addrs, log, wants_global_ids, used_pending, oldest_client })
+        let stock_daemon = if v >= 4 { text(&mut d, "daemon")? } else { String::new() };
+        let stock_daemon = Some(stock_daemon).filter(|entity| !entity.is_empty());
+
+        Ok(MemberReport {
+            name,
+            metadata,
+            mgr_addrs,
+            log,
+            wants_global_ids,
+            used_pending,
+            oldest_client,
+            stock_daemon,
+        })
     }
 }
 
@@ -276,6 +294,7 @@ mod tests {
         whole_or_nothing(&Probe { number: 1, version: 2 });
         whole_or_nothing(&ProbeReply { number: 1, ..ProbeReply::default() });
         whole_or_nothing(&member_report());
+        whole_or_nothing(&MemberReport { stock_daemon: Some("mds.a".into()), ..member_report() });
     }
 
     /// Monitors of two versions speak to each other while a cluster is upgraded.

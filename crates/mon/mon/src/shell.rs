@@ -9,7 +9,7 @@ mod login;
 use crate::counters::Counters;
 use anyhow::Context;
 use cephx::keyserver::{AuthConfig, MonAuthDb};
-use cephx::proto::AuthName;
+use cephx::proto::{AuthName, is_stock_rotating_request};
 use cephx::{Env, MonAuthenticator, MonSecrets, ServiceClientAuth, ServiceServerAuth, V1MonLogin};
 use login::{Db, Login};
 use messages::{MAuth, MAuthReply, Message, kinds};
@@ -386,6 +386,14 @@ impl Shell {
             return self.raft_group.event(Event::Closed(id));
         }
 
+        if let Some(peer) = conn.peer().filter(|_| is_stock_rotating_request(&m.payload)) {
+            self.event(MonEvent::StockDaemon(peer.entity.clone()));
+            if !self.core().view().has_secrets_for_stock(&peer.entity) {
+                // It asks again by itself.
+                return;
+            }
+        }
+
         let mut reply = MAuthReply::default();
         let mut logged_in = None;
         if conn.is_v1() {
@@ -417,6 +425,7 @@ impl Shell {
         if let Some(peer) = logged_in {
             conn.set_authed(peer.clone(), SessionKeys::default());
             self.event(MonEvent::LoggedIn(id, Self::peer_of(Role::Mon, conn, Some(&peer))));
+            self.push_rotating_secrets(conn);
         }
     }
 }
@@ -500,6 +509,10 @@ impl Dispatcher for Side {
         self.shell.conns.borrow_mut().insert(id, conn.clone());
         self.shell.counters.opened(self.shell.conns.borrow().len());
         self.shell.raft_group.event(Event::Opened(id, peer));
+
+        if self.role == Role::Mon {
+            self.shell.push_rotating_secrets(conn);
+        }
     }
 
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {

@@ -9,7 +9,8 @@ use crate::keyserver::RotatingSecrets;
 use crate::proto::{
     AuthName, AuthTicket, CephXAuthenticate, CephXAuthorize, CephXAuthorizeChallenge, CephXAuthorizeReply,
     CephXResponseHeader, CephXServerChallenge, CephXServiceTicket, CephXServiceTicketInfo,
-    CephXServiceTicketRequest, CephXTicketBlob, MODE_AUTHORIZER, MODE_MON, SECRET_ID_MON_KEY, request,
+    CephXServiceTicketRequest, CephXTicketBlob, MODE_AUTHORIZER, MODE_MON, READS_AES256K, SECRET_ID_MON_KEY,
+    request,
 };
 use crate::service::ServiceSecrets;
 use bytes::Bytes;
@@ -46,7 +47,8 @@ pub struct TicketStore {
     global_id: u64,
     tickets: BTreeMap<u32, Ticket>,
     rotating: Option<RotatingSecrets>,
-    /// A peer named a newer secret: the monitors have rotated earlier than this host's clock expects.
+    /// The monitors may have other secrets: a peer has named a newer one, or they were wiped between two
+    /// sessions.
     is_rotating_stale: bool,
     server_challenge: u64,
 }
@@ -209,6 +211,7 @@ impl TicketStore {
 
         let key = self.key.clone();
         self.take_tickets(&key, &mut d, now)?;
+        self.is_rotating_stale = true;
 
         let session_key =
             self.tickets.get(&AUTH).ok_or(CephxError::Refused("no AUTH ticket"))?.session_key.clone();
@@ -250,7 +253,7 @@ impl TicketStore {
 
     /// Payload of an `auth` message that asks for the daemon's rotating secrets.
     pub fn rotating_request(&self) -> Bytes {
-        Bytes::copy_from_slice(&request::ROTATING_KEY.to_le_bytes())
+        [&request::ROTATING_KEY.to_le_bytes(), READS_AES256K].concat().into()
     }
 
     /// Takes the payload of any `auth_reply` inside a session.

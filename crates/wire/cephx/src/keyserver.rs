@@ -5,8 +5,8 @@
 //! - A service has up to three live secrets: previous, current, next. Tickets are sealed with the current
 //!   one; a service holds all three, so rotation never breaks a valid ticket.
 //! - The AUTH service's secrets are always `aes256k`: only monitors open those tickets, so nobody needs the
-//!   malleable cipher there (CVE-2025-30156). The other services' type is configured, because stock 16.2
-//!   daemons open theirs.
+//!   malleable cipher there (CVE-2025-30156). The monitors choose the other services' type, because stock
+//!   16.2 daemons may have to open theirs.
 
 use crate::crypto::{CryptoKey, KeyType};
 use crate::env::Env;

@@ -20,6 +20,15 @@ pub mod request {
     pub const ROTATING_KEY: u16 = 0x0400;
 }
 
+/// Follows [`request::ROTATING_KEY`] in the request of a daemon of ours. Ceph's daemons send nothing there, and
+/// its monitors read nothing.
+pub const READS_AES256K: &[u8] = b"aes256k";
+
+/// True for a request for rotating secrets whose sender may know no cipher but `aes`.
+pub fn is_stock_rotating_request(payload: &[u8]) -> bool {
+    payload.strip_prefix(&request::ROTATING_KEY.to_le_bytes()).is_some_and(|rest| rest != READS_AES256K)
+}
+
 /// First byte of a payload to a service (`AUTH_MODE_AUTHORIZER`).
 pub const MODE_AUTHORIZER: u8 = 1;
 /// First byte of a payload to a monitor (`AUTH_MODE_MON`).

@@ -77,6 +77,8 @@ struct Login {
     /// The id was named by the client (or is this session's since an earlier login): it takes an old ticket.
     reclaim: bool,
     challenge: u64,
+    /// The session has protocol v1.
+    is_v1: bool,
 }
 
 /// A successful login.
@@ -129,7 +131,8 @@ impl MonAuthenticator {
         let Some(name) = AuthName::parse(&peer.entity) else {
             return SessionReply { result: Errno::EINVAL.negated(), payload: Bytes::new() };
         };
-        let login = Login { name, global_id: peer.global_id, reclaim: true, challenge: peer.login_challenge };
+        let challenge = peer.login_challenge;
+        let login = Login { name, global_id: peer.global_id, reclaim: true, challenge, is_v1: false };
         self.handle_request(&login, payload, None).0
     }
 
@@ -147,7 +150,7 @@ impl MonAuthenticator {
             0 => self.db.new_global_id_for(&name).ok_or(Errno::EAGAIN.negated())?,
             id => id,
         };
-        Ok(Login { name, global_id, reclaim: claimed != 0, challenge: self.new_challenge() })
+        Ok(Login { name, global_id, reclaim: claimed != 0, challenge: self.new_challenge(), is_v1: false })
     }
 
     /// One request of a session; the second part is there after a login.
@@ -245,7 +248,7 @@ impl MonAuthenticator {
             service_id: u32::from(EntityType::AUTH.0),
             secret_id,
             service_secret: service_secret.clone(),
-            ticket: ticket.clone(),
+            ticket,
             session_key: session_key.clone(),
             validity: span(self.config.mon_ticket_ttl),
         };
@@ -264,7 +267,10 @@ impl MonAuthenticator {
             }
 
             e.blob(sealed.as_slice());
-            let infos = self.service_tickets(req.other_keys, &ticket, &entity);
+
+            // Ceph's clients ask only for tickets that are about to end. Their others may be of wiped secrets.
+            let keys = if login.reclaim { u32::MAX } else { req.other_keys };
+            let infos = self.service_tickets(login, keys, &entity);
             let mut extra = Encoder::new(Features::default());
             if !infos.is_empty() {
                 put_tickets(&mut extra, &session_key, &infos, None, env).map_err(|_| Errno::EIO)?;
@@ -290,7 +296,7 @@ impl MonAuthenticator {
     }
 
     /// Service tickets for the bits of `keys`; services without secrets are left out, as stock does.
-    fn service_tickets(&self, keys: u32, parent: &AuthTicket, entity: &EntityAuth) -> Vec<SessionAuthInfo> {
+    fn service_tickets(&self, login: &Login, keys: u32, entity: &EntityAuth) -> Vec<SessionAuthInfo> {
         let env = &*self.env;
         let mut out = Vec::new();
         for service in SERVICE_BITS {
@@ -302,14 +308,16 @@ impl MonAuthenticator {
             let Some((secret_id, secret)) = rotating.current(env.now()) else { continue };
 
             // The service must be able to use the session key too: never stronger than its own secret's type.
-            let kind = if secret.kind() == KeyType::Aes256k { entity.key.kind() } else { KeyType::Aes };
+            // And our daemons sign v1's messages only with `aes`.
+            let may_be_strong = secret.kind() == KeyType::Aes256k && !login.is_v1;
+            let kind = if may_be_strong { entity.key.kind() } else { KeyType::Aes };
             out.push(SessionAuthInfo {
                 service_id: bit,
                 secret_id,
                 service_secret: secret.clone(),
                 ticket: AuthTicket {
-                    name: parent.name.clone(),
-                    global_id: parent.global_id,
+                    name: login.name.clone(),
+                    global_id: login.global_id,
                     created: env.now(),
                     expires: env.now() + self.config.service_ticket_ttl,
                     caps: entity.caps_info(service.name()),
@@ -335,7 +343,7 @@ impl MonAuthenticator {
 
         // A principal that was removed meanwhile gets nothing more.
         let entity = self.db.entity(&a.info.ticket.name).ok_or(Errno::EPERM)?;
-        let infos = self.service_tickets(req.keys, &a.info.ticket, &entity);
+        let infos = self.service_tickets(login, req.keys, &entity);
         let mut e = Encoder::new(Features::default());
         e.put(&CephXResponseHeader { request_type: request::PRINCIPAL_SESSION_KEY, status: 0 });
         put_tickets(&mut e, &a.info.session_key, &infos, None, env).map_err(|_| Errno::EIO)?;
@@ -555,7 +563,7 @@ impl V1MonLogin {
             return Err(Errno::EOPNOTSUPP.negated());
         };
 
-        let login = self.shared.begin(name, claimed)?;
+        let login = Login { is_v1: true, ..self.shared.begin(name, claimed)? };
         self.method = method;
         let challenge = login.challenge;
         let peer = AuthedPeer {

@@ -1,5 +1,6 @@
 //! The auth service: principals with keys and caps, rotating secrets, and batches of global ids.
 
+pub(crate) mod ciphers;
 pub(crate) mod commands;
 mod ids;
 mod keys;

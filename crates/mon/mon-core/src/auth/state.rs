@@ -1,15 +1,13 @@
 //! The auth service's state: principals, rotating secrets, and the global ids that are reserved.
 
+use super::ciphers::Ciphers;
 use super::keys::{caps_of, key_name};
 use crate::mkfs::check_cap;
-use cephx::crypto::KeyType;
-use cephx::env::Env;
-use cephx::keyserver::{AuthConfig, EntityAuth, KeyServerData, RotatingSecrets};
+use cephx::keyserver::{EntityAuth, RotatingSecrets};
 use cephx::proto::AuthName;
 use denc::Decoder;
 use replica::{Batch, PendingChanges, Stored, Table, encoded};
 use std::collections::BTreeMap;
-use types::EntityType;
 
 const ENTITY: &str = "auth/entity/";
 const GID_KEY: &str = "auth/max_global_id";
@@ -28,6 +26,7 @@ pub struct State {
     pub entities: Table<EntityAuth>,
     /// Rotating secrets by service bit, as a decimal key.
     pub rotating: Table<RotatingSecrets>,
+    pub(super) ciphers: Table<Ciphers>,
     /// Everything up to here is reserved for someone.
     gid_max: u64,
     /// What is wrong with the caps of principals, by name.
@@ -48,6 +47,7 @@ impl State {
             bad_caps: entities.iter().filter_map(bad).collect(),
             entities,
             rotating: Table::take("auth/rotating/", stored),
+            ciphers: Table::take("auth/ciphers/", stored),
             gid_max: stored.get(GID_KEY).and_then(|b| Decoder::new(b).u64().ok()).unwrap_or(GID_FIRST),
         }
     }
@@ -63,6 +63,7 @@ impl State {
             }
         }
 
+        self.ciphers.commit(batch);
         let rotating = self.rotating.commit(batch);
         if let Some(Some(v)) = batch.changes.get(GID_KEY)
             && let Ok(max) = Decoder::new(v).u64()
@@ -79,6 +80,7 @@ impl State {
             gid_max: self.gid_max,
             entities: replica::PendingTable::new(&self.entities, &mut work.entities),
             rotating: replica::PendingTable::new(&self.rotating, &mut work.rotating),
+            ciphers: replica::PendingTable::new(&self.ciphers, &mut work.ciphers),
             id_requests: &mut work.id_requests,
             skipped_ids: &mut work.skipped_ids,
         }
@@ -111,6 +113,7 @@ impl State {
 pub struct Work {
     entities: PendingChanges<EntityAuth>,
     rotating: PendingChanges<RotatingSecrets>,
+    ciphers: PendingChanges<Ciphers>,
     /// Monitors that ids are to be reserved for, with their incarnations.
     id_requests: BTreeMap<String, u64>,
     /// Ids to leave out before the next range.
@@ -120,7 +123,10 @@ pub struct Work {
 impl Work {
     /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
-        !self.entities.is_empty() || !self.rotating.is_empty() || !self.id_requests.is_empty()
+        !self.entities.is_empty()
+            || !self.rotating.is_empty()
+            || !self.ciphers.is_empty()
+            || !self.id_requests.is_empty()
     }
 }
 
@@ -130,6 +136,7 @@ pub struct Pending<'a> {
     pub entities: replica::PendingTable<'a, EntityAuth>,
     /// See [`State::rotating`].
     pub rotating: replica::PendingTable<'a, RotatingSecrets>,
+    pub(super) ciphers: replica::PendingTable<'a, Ciphers>,
     gid_max: u64,
     id_requests: &'a mut BTreeMap<String, u64>,
     skipped_ids: &'a mut u64,
@@ -156,34 +163,11 @@ impl Pending<'_> {
         }
     }
 
-    /// Rotates secrets that ended.
-    pub fn rotate(&mut self, config: &AuthConfig, env: &dyn Env) {
-        let mut data = KeyServerData::default();
-        for (k, v) in self.rotating.all() {
-            if let Ok(service) = k.parse() {
-                data.rotating_secrets.insert(service, v);
-            }
-        }
-
-        // A cluster that came from Ceph with the stronger cipher keeps it.
-        let mut config = config.clone();
-        let of_osds = data.rotating_secrets.get(&EntityType::OSD.0.into());
-        let newest = of_osds.and_then(|rotating| rotating.secrets.values().next_back());
-        if newest.is_some_and(|secret| secret.key.kind() == KeyType::Aes256k) {
-            config.service_key_type = KeyType::Aes256k;
-        }
-
-        if data.rotate(&config, env) {
-            for (service, v) in data.rotating_secrets {
-                self.rotating.set(service.to_string(), v);
-            }
-        }
-    }
-
     /// Moves what is pending into `batch`.
     pub fn encode_auth(&mut self, batch: &mut Batch) {
         self.entities.encode_pending(batch);
         self.rotating.encode_pending(batch);
+        self.ciphers.encode_pending(batch);
         let mut max = self.gid_max + std::mem::take(self.skipped_ids);
         for (name, incarnation) in std::mem::take(self.id_requests) {
             batch.put(format!("{GID_RANGE}{name}"), encoded(&((max, max + GID_BATCH), incarnation)));
@@ -192,31 +176,6 @@ impl Pending<'_> {
 
         if max != self.gid_max {
             batch.put(GID_KEY, encoded(&max));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use cephx::env::testing::TestEnv;
-
-    #[test]
-    fn rotation_keeps_the_cipher_of_service_secrets() {
-        let env = TestEnv::new(7);
-        let osd = u32::from(EntityType::OSD.0);
-        for kind in [KeyType::Aes, KeyType::Aes256k] {
-            let mut old = RotatingSecrets::default();
-            old.rotate(kind, AuthConfig::default().service_ticket_ttl, &env);
-            old.secrets.pop_first();
-            let state = State::load(&mut Stored::from([(format!("auth/rotating/{osd}"), encoded(&old))]));
-
-            let mut work = Work::default();
-            let mut pending = state.pending_auth(&mut work);
-            pending.rotate(&AuthConfig::default(), &env);
-            let new = pending.rotating.get(&osd.to_string()).unwrap();
-            assert!(new.max_ver > old.max_ver);
-            assert_eq!(new.get(new.max_ver).unwrap().kind(), kind);
         }
     }
 }

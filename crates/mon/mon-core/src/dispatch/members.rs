@@ -33,6 +33,18 @@ impl MonCore {
         self.on_member_report(MemberReport { name, used_pending: Some(used), ..MemberReport::default() });
     }
 
+    /// Should this not reach a leader, the daemon asks again.
+    pub(crate) fn stock_daemon_asked(&mut self, entity: String) {
+        if self.view.is_stock_daemon_news(&entity) {
+            let name = self.view.cfg.name.clone();
+            self.on_member_report(MemberReport {
+                name,
+                stock_daemon: Some(entity),
+                ..MemberReport::default()
+            });
+        }
+    }
+
     /// A member said something about itself; our own news come this way too, and are kept to be told to each
     /// leader.
     pub(crate) fn on_member_report(&mut self, mut report: MemberReport) {
@@ -74,6 +86,10 @@ impl MonCore {
 
         if let Some((name, proof)) = report.used_pending {
             d.auth.take_pending(&name, &proof);
+        }
+
+        if let Some(entity) = report.stock_daemon {
+            d.auth.admit_stock_daemon(&self.view, &entity);
         }
 
         if !known {

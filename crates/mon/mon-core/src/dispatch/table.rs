@@ -43,6 +43,7 @@ impl Row {
 
 fn handlers() -> BTreeMap<&'static str, Run> {
     let of_monitors = [
+        auth::ciphers::COMMANDS,
         auth::commands::COMMANDS,
         config::commands::COMMANDS,
         health::commands::COMMANDS,

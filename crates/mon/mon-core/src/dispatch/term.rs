@@ -110,7 +110,7 @@ impl MonCore {
         if let Some(incarnation) = self.ids.refill_request() {
             d.auth.reserve_global_ids(&v.cfg.name, incarnation);
         }
-        d.auth.rotate(&v.cfg.auth, &*v.env);
+        d.auth.rotate(v);
         self.mgr_tick();
     }
 

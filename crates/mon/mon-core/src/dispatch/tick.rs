@@ -19,6 +19,7 @@ impl MonCore {
         }
 
         self.send_lagging_maps();
+        self.end_outdated_sessions();
         if !self.leads() {
             if self.ids.refill_request().is_some() {
                 self.request_global_ids();
@@ -77,7 +78,7 @@ impl MonCore {
                 if let Some(incarnation) = self.ids.refill_request() {
                     d.auth.reserve_global_ids(&v.cfg.name, incarnation);
                 }
-                d.auth.rotate(&v.cfg.auth, &*v.env);
+                d.auth.rotate(v);
             }
             Job::MarkDown => {
                 d.osd.check_failures(v, &self.volatile.sessions);

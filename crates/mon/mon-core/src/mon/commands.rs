@@ -189,6 +189,12 @@ fn mon_dump(v: &View, a: &CommandRequest) -> Answer {
         }
     }
 
+    if v.mon.level >= levels::StorageLevel::V5 {
+        let cipher = v.service_cipher();
+        out["auth_service_cipher"] = json!({"name": cipher.name(), "value": cipher.code()});
+        plain.push_str(&format!("auth_service_cipher {}\n", cipher.name()));
+    }
+
     let mut o = render(a, &out, || plain)?;
     o.outs = outs;
     Ok(o)

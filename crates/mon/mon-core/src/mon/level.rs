@@ -97,6 +97,9 @@ fn finalize(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, _: &Co
         if d.mon.level() < StorageLevel::V2 {
             hold_autoscaler_back(v, d);
         }
+        if d.mon.level() < StorageLevel::V5 && level >= StorageLevel::V5 {
+            d.auth.keep_inherited_cipher();
+        }
         d.mon.raise_level(level, v.now);
         raise_release(d);
         v.clog(LogPrio::INFO, format!("the upgrade is finalized: format level {level} is in use"));

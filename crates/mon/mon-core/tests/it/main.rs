@@ -10,6 +10,7 @@ mod blocklist;
 mod boot;
 mod bounds;
 mod central;
+mod ciphers;
 mod clock_steps;
 mod config_help;
 mod crush_flags;

@@ -4,10 +4,12 @@ use super::Shell;
 use bytes::Bytes;
 use cephx::crypto::CryptoKey;
 use cephx::keyserver::{EntityAuth, MonAuthDb, RotatingSecrets};
-use cephx::proto::AuthName;
+use cephx::proto::{AuthName, request};
 use levels::StorageLevel;
+use messages::{MAuthReply, Message};
 use mon_core::MonEvent;
-use msgr::auth::{AuthedPeer, ServerAuth, ServerStep};
+use msgr::auth::{AuthedPeer, METHOD_CEPHX, ServerAuth, ServerStep};
+use net::Connection;
 use std::rc::Weak;
 use types::host_identity::HostIdentity;
 use types::{EntityName, EntityType, Errno};
@@ -76,6 +78,29 @@ impl Shell {
                 (AuthName::new(name.kind, user), Some(host))
             }
             _ => (name.clone(), None),
+        }
+    }
+
+    /// Ceph's daemons ask for rotating secrets only when theirs end, so they would not notice a wipe. They take
+    /// an answer that they have not asked for.
+    pub(super) fn push_rotating_secrets(&self, conn: &Connection) {
+        let Some(authenticator) = self.authenticator.get() else { return };
+        let is_due = |peer: &AuthedPeer| {
+            let core = self.core();
+            core.auth().may_be_stock_daemon(&peer.entity) && core.view().has_secrets_for_stock(&peer.entity)
+        };
+        let Some(peer) = conn.peer().filter(is_due) else { return };
+
+        let request = Bytes::copy_from_slice(&request::ROTATING_KEY.to_le_bytes());
+        let answer = authenticator.handle_message(&peer, &request);
+        if answer.result == 0 {
+            let reply = MAuthReply {
+                protocol: METHOD_CEPHX,
+                global_id: peer.global_id,
+                payload: answer.payload,
+                ..MAuthReply::default()
+            };
+            conn.send(Message::new(&reply, conn.features()));
         }
     }
 

@@ -584,3 +584,37 @@ fn without_authentication_both_sides_work_in_crc_mode_only() {
     let (p, _) = run(&mut a, &mut w.service(&osd), EntityType::CLIENT).unwrap();
     assert_eq!(p.global_id, peer.global_id);
 }
+
+#[test]
+fn a_new_session_replaces_tickets_and_secrets_that_were_wiped() {
+    for w in worlds() {
+        let osd = w.osd();
+        let client = w.client();
+        let old = client.borrow().ticket(EntityType::OSD, w.env.now()).unwrap().blob.secret_id;
+        {
+            let data = &mut w.ks.borrow_mut().data;
+            data.rotating_secrets.get_mut(&EntityType::OSD.0.into()).unwrap().secrets.clear();
+            data.rotate(&w.config, &*w.env);
+        }
+
+        assert!(!osd.borrow().need_rotating(w.env.now()));
+        w.login(&osd, &BOTH).unwrap();
+        assert!(osd.borrow().need_rotating(w.env.now()));
+
+        w.login(&client, &BOTH).unwrap();
+        assert!(client.borrow().ticket(EntityType::OSD, w.env.now()).unwrap().blob.secret_id > old);
+        assert!(
+            client.borrow().ticket(EntityType::MDS, w.env.now()).is_some(),
+            "it did not ask for that one"
+        );
+        assert!(w.reaches(&client, &w.osd()));
+    }
+}
+
+#[test]
+fn our_daemons_say_that_they_read_aes256k() {
+    let w = world(AuthConfig::default(), KeyType::Aes);
+    assert!(!cephx::proto::is_stock_rotating_request(&w.osd().borrow().rotating_request()));
+    assert!(cephx::proto::is_stock_rotating_request(&[0, 4]));
+    assert!(!cephx::proto::is_stock_rotating_request(&[0, 2]));
+}

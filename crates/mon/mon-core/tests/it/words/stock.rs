@@ -184,6 +184,10 @@ fn every_command_is_covered() {
     // Ceph 16 lacks these: `tests/it/releases.rs` and `tests/clients/osd/read_balancer.sh` run them.
     let of_stock = of_stock.filter(|p| !p.contains("pg-upmap-primary"));
 
+    // And these: `tests/it/ciphers.rs` runs them.
+    let of_stock = of_stock
+        .filter(|p| !["mon set", "auth wipe-rotating-service-keys", "auth cipher-status"].contains(p));
+
     // Volumes need an MDS: `tests/clients/fs/volumes_stock.sh` compares their commands with stock's.
     let of_stock = of_stock.filter(|p| mon_core::rights::py_module(p) != Some("volumes"));
 
