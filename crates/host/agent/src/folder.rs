@@ -38,6 +38,11 @@ impl Folder {
         self.0.join("guests.json")
     }
 
+    /// The folder of the pipes by which libvirt saves and restores guests.
+    pub fn memory_pipes(&self) -> PathBuf {
+        self.0.join("pipes")
+    }
+
     fn server(&self, id: Uuid) -> PathBuf {
         self.servers().join(id.to_string())
     }

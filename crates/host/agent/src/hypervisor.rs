@@ -3,8 +3,6 @@
 use libvirt::core::{Fake, FaultProfile, Hypervisor, JobTimeouts, Report, Ticket, VirtCommand};
 use libvirt::{Address, Libvirt};
 use runtime::System;
-use std::fs::File;
-use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
@@ -19,20 +17,6 @@ pub fn fake_console(server: Uuid) -> String {
     (1..=16)
         .map(|line| format!("[{line:2}] Server {server} is on a fake hypervisor. No guest runs.\n"))
         .collect()
-}
-
-/// libvirt syncs a guest's saved memory, but neither the header that completes the file, nor its removal.
-pub fn sync_saved_memory(folder: &Path) -> std::io::Result<()> {
-    for entry in folder.read_dir()? {
-        // Another guest's file may have gone meanwhile, or be written just now.
-        let Ok(mut file) = File::open(entry?.path()) else { continue };
-        let mut magic = [0; 16];
-        if std::io::Read::read_exact(&mut file, &mut magic).is_ok() && magic == *b"LibvirtQemudSave" {
-            file.sync_all()?;
-        }
-    }
-
-    File::open(folder)?.sync_all()
 }
 
 pub enum HypervisorDriver {

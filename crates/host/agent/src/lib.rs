@@ -28,6 +28,7 @@ mod poll;
 mod record;
 mod run;
 mod run_records;
+mod saved_memory;
 mod serial;
 mod state_file;
 mod superseded;

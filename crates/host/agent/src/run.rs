@@ -19,6 +19,7 @@ use crate::pivot_marks::PivotMarks;
 use crate::poll::Poll;
 use crate::record::RecordKeeper;
 use crate::run_records::{self, RunRecords};
+use crate::saved_memory::SavedMemory;
 use crate::tpm::Tpms;
 use crate::trust::Trust;
 use crate::uefi::UefiStores;
@@ -35,7 +36,6 @@ use runtime::daemon::DaemonSignal;
 use runtime::{Daemon, System};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
-use std::path::PathBuf;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -64,10 +64,7 @@ struct Shell {
     locating: BTreeMap<Ticket, Located>,
     /// Questions of the cloud that wait for a command.
     waiters: BTreeMap<Ticket, Waiter>,
-    /// Commands that write or consume a guest's saved memory.
-    saving: BTreeSet<Ticket>,
-    /// libvirt's folder of that memory.
-    saved_memory: PathBuf,
+    saved_memory: SavedMemory,
     last: Ticket,
     cpus: CpuWatch,
     tpms: Tpms,
@@ -121,6 +118,7 @@ impl Shell {
         }
         self.tpms.before(self.began.elapsed(), command)?;
         self.uefi.before(self.began.elapsed(), command)?;
+        self.saved_memory.before(ticket, command)?;
         self.peers.before(ticket, command)
     }
 
@@ -142,13 +140,6 @@ impl Shell {
         while let Some((ticket, mut command)) = self.agent.poll_command() {
             if self.is_key_owed {
                 self.give_key();
-            }
-
-            if matches!(
-                (&command, &self.hypervisor),
-                (VirtCommand::Save(_) | VirtCommand::Restore(_), HypervisorDriver::Libvirt(_))
-            ) {
-                self.saving.insert(ticket);
             }
 
             match self.prepare(ticket, &mut command) {
@@ -252,6 +243,7 @@ impl Shell {
             }
         }
 
+        self.saved_memory.set_desired(&desired);
         self.peers.update(&desired);
         self.agent.set_desired(self.began.elapsed(), desired);
     }
@@ -262,11 +254,7 @@ impl Shell {
             if let Some(waiter) = self.waiters.remove(ticket) {
                 return drop(waiter.send(result.clone()));
             }
-            if self.saving.remove(ticket)
-                && let Err(e) = hypervisor::sync_saved_memory(&self.saved_memory)
-            {
-                tracing::warn!("{} may not outlast a power loss: {e}", self.saved_memory.display());
-            }
+            self.saved_memory.after(*ticket, result);
         }
 
         self.cpus.report(&report);
@@ -357,8 +345,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         is_key_owed: false,
         locating: BTreeMap::new(),
         waiters: BTreeMap::new(),
-        saving: BTreeSet::new(),
-        saved_memory: flags.libvirt_lib.join("qemu/save"),
+        saved_memory: SavedMemory::new(folder.memory_pipes(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         last: CPU_MODELS,
         cpus: CpuWatch::default(),
         tpms: Tpms::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),

@@ -111,6 +111,10 @@ pub struct Server {
     /// that memory. Every other start discards it. From format level 2 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_suspended: bool,
+    /// Encrypts that memory. Each suspension has its own key, which the host writes to no disk. From format
+    /// level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_key: Option<source::Credential>,
     pub vcpus: u32,
     pub memory_mib: u64,
     /// The rest of the machine.

@@ -43,6 +43,8 @@ pub const STATISTICS_COUNTERS: u32 = 0b11_1100;
 pub const START_PAUSED: u32 = 1;
 /// For [`Create`]: memory that [`Save`] has written is discarded.
 pub const START_FORCE_BOOT: u32 = 1 << 3;
+/// For [`RestoreFrom`]: the guest stays paused.
+pub const RESTORE_PAUSED: u32 = 1 << 2;
 /// For [`Statistics`]: a domain that is busy is answered for without waiting.
 pub const STATISTICS_AT_ONCE: u32 = 1 << 29;
 /// For migrations: the guest runs while its memory is copied.
@@ -145,6 +147,10 @@ procedures! {
     Resume = REMOTE 28 { domain: DomainRef } -> ();
     /// Writes the memory to a file and ends the domain; [`Create`] goes on from there.
     Save = REMOTE 182 { domain: DomainRef, flags: u32 } -> ();
+    /// The same to a path of the caller's choice. [`Create`] knows nothing of it.
+    SaveTo = REMOTE 232 { domain: DomainRef, path: String, xml: Option<String>, flags: u32 } -> ();
+    /// Starts the domain that [`SaveTo`] has written.
+    RestoreFrom = REMOTE 233 { path: String, xml: Option<String>, flags: u32 } -> ();
     /// The domain's description.
     DomainXml = REMOTE 14 { domain: DomainRef, flags: u32 } -> String;
     /// State and reason.

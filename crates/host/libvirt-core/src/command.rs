@@ -49,6 +49,16 @@ pub enum VirtCommand {
     Save(Uuid),
     /// The domain has a QEMU. A new one is paused, and has the saved memory if there is any.
     Restore(Uuid),
+    /// As [`VirtCommand::Save`], into the pipe at this path. After a failure the guest stays paused, so that
+    /// the written memory still fits its disks. A pipe serves one try.
+    SaveTo {
+        uuid: Uuid,
+        path: String,
+        /// A paused guest may run for a moment, because no earlier try has left its memory.
+        may_resume: bool,
+    },
+    /// As [`VirtCommand::Restore`], from the pipe at this path.
+    RestoreFrom(Uuid, String),
     /// The domain does not run.
     Stop(Uuid, Stop),
     /// The domain's processors stand still.
@@ -324,6 +334,8 @@ impl VirtCommand {
             VirtCommand::Start(uuid)
             | VirtCommand::Save(uuid)
             | VirtCommand::Restore(uuid)
+            | VirtCommand::SaveTo { uuid, .. }
+            | VirtCommand::RestoreFrom(uuid, _)
             | VirtCommand::Count(uuid)
             | VirtCommand::SetPassword(uuid, ..)
             | VirtCommand::Freeze(uuid, _)

@@ -30,11 +30,14 @@ use cloud_api::compute::migrations::MigrateLive;
 use cloud_api::{Accepted, Json, Minor, Success, is_offered};
 use cloud_proxies::addresses;
 use cloud_route::Act;
-use cloud_state::compute::{DiskJob, NewDisk, Plug, Server, Step, TaskState, VmState};
+use cloud_state::compute::{DiskJob, MemoryKey, NewDisk, Plug, Server, Step, TaskState, VmState};
 use cloud_state::rights::Rule;
 use cloud_state::service::Signature;
+use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
+use data_encoding::HEXLOWER;
 use host_state::Power;
+use host_state::source::Credential;
 use http_core::{Fault, Fields};
 use levels::CloudLevel;
 
@@ -242,6 +245,13 @@ fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resul
 
     let is_moving = s.volumes().try_for_each(|volume| other_services::check_not_moving(state, volume));
     is_moving.map_err(|fault| Fault::conflict(fault.message))?;
+
+    // After a reset of its state the host may still be saving, with the key that it has.
+    if state.level() >= MemoryKey::SINCE && !s.desired.is_suspended {
+        let secret = Credential(HEXLOWER.encode(&ctx.random()));
+        state.compute.memory_keys.put(MemoryKey { server: s.id.clone(), secret });
+    }
+
     let step = if saves { Step::Save } else { Step::Host(Power::Paused) };
     begin(ctx, state, s, "suspend", vec![(TaskState::Suspending, step)], Some(VmState::Suspended));
     Ok(Accepted::EMPTY)

@@ -113,6 +113,7 @@ pub fn desired_server(state: &State, s: &Server) -> host_state::Server {
         started: s.started,
         hard: s.desired.hard,
         is_suspended: s.desired.is_suspended,
+        memory_key: None,
         vcpus: s.size.vcpus,
         memory_mib: s.size.ram_mib,
         hardware,

@@ -30,6 +30,7 @@ fn gone(l: &Leftover) -> host_state::Server {
         started: 0,
         hard: true,
         is_suspended: false,
+        memory_key: None,
         vcpus: 0,
         memory_mib: 0,
         hardware: Default::default(),
@@ -91,6 +92,7 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
             migration,
             tpm_state,
             uefi_variables,
+            memory_key: compute.memory_keys.get(&server.id).map(|row| row.secret.clone()),
             ..agents::desired_server(state, server)
         };
         cpu::customize(&mut desired.hardware, custom_cpu.as_ref());

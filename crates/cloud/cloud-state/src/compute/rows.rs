@@ -58,6 +58,8 @@ crate::table::tables! {
         tpms: TpmState,
         /// What their firmware keeps.
         uefi_variables: UefiVariables,
+        /// What opens the memory of suspended ones.
+        memory_keys: MemoryKey,
         /// Records of all services whose import is not committed.
         imported: super::imported::Imported,
         /// Their history.
@@ -97,6 +99,11 @@ impl Tables {
             Some(old) if server.differs_for_host(old) => hosts.extend(old.hosts().cloned()),
             Some(_) => hosts.clear(),
             None => {}
+        }
+
+        let was_suspended = old.is_some_and(|old| old.desired.is_suspended);
+        if was_suspended && (!server.desired.is_suspended || server.ended.is_some()) {
+            self.memory_keys.remove(&server.id);
         }
 
         hosts.sort();
@@ -382,6 +389,23 @@ pub struct UefiVariables {
 
 impl Row for UefiVariables {
     const PREFIX: &'static str = "compute/uefi/";
+    const SINCE: CloudLevel = CloudLevel::V5;
+
+    fn key(&self) -> String {
+        self.server.clone()
+    }
+}
+
+/// The key of a server's saved memory. It ends with the suspension.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct MemoryKey {
+    pub server: String,
+    /// As [`host_state::Server::memory_key`].
+    pub secret: host_state::source::Credential,
+}
+
+impl Row for MemoryKey {
+    const PREFIX: &'static str = "compute/memory-key/";
     const SINCE: CloudLevel = CloudLevel::V5;
 
     fn key(&self) -> String {

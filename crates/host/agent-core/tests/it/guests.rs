@@ -126,6 +126,26 @@ fn saved_memory_is_restored_only_by_a_resume_and_only_the_cloud_lets_it_run() {
     assert!(was_restored(&w, &id));
 }
 
+#[test]
+fn each_suspension_has_its_own_key_which_ends_with_it() {
+    let (mut w, network) = site(3, 1);
+    let id = boot(&mut w, &network, "small");
+    let key = |w: &World| w.hosts[0].desired.servers[0].memory_key.clone();
+
+    let mut keys = Vec::new();
+    for end in [json!({"resume": null}), json!({"reboot": {"type": "HARD"}})] {
+        perform(&mut w, &id, json!({"suspend": null}), "SUSPENDED");
+        keys.push(key(&w).unwrap());
+        perform(&mut w, &id, end, "ACTIVE");
+        assert_eq!(key(&w), None);
+    }
+    assert_ne!(keys[0], keys[1]);
+
+    perform(&mut w, &id, json!({"suspend": null}), "SUSPENDED");
+    perform(&mut w, &id, json!({"forceDelete": null}), "gone");
+    assert!(w.state().unwrap().compute.memory_keys.is_empty());
+}
+
 /// The saved memory names the volume, so nobody else may get it before the guest has let go.
 #[test]
 fn volumes_of_a_suspended_guest_come_and_go_when_it_resumes() {

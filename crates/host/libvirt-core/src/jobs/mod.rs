@@ -114,6 +114,7 @@ impl Jobs {
             VirtCommand::Stop(_, Stop::Guest(timeout)) => *timeout,
             VirtCommand::Migrate(_, MigrationStep::Perform { .. }) => PERFORM_MAX,
             VirtCommand::Save(_) | VirtCommand::Restore(_) => SAVE_MAX,
+            VirtCommand::SaveTo { .. } | VirtCommand::RestoreFrom(..) => SAVE_MAX,
             _ => Duration::ZERO,
         };
         self.add(now, now + self.timeouts.command + guest, Some((ticket, command)));
@@ -257,6 +258,7 @@ impl Jobs {
 fn is_repeatable(command: &VirtCommand) -> bool {
     match command {
         VirtCommand::Migrate(_, step) => step.is_repeatable(),
+        VirtCommand::SaveTo { .. } | VirtCommand::RestoreFrom(..) => false,
         // A client waits for these, and must not be surprised by them later.
         VirtCommand::Count(_)
         | VirtCommand::SetPassword(..)
@@ -276,6 +278,10 @@ fn steps(command: VirtCommand, ctx: JobContext, timeouts: JobTimeouts) -> Steps 
             VirtCommand::Start(uuid) => power::start(&ctx, uuid, START_FORCE_BOOT).await?,
             VirtCommand::Restore(uuid) => power::start(&ctx, uuid, START_PAUSED).await?,
             VirtCommand::Save(uuid) => power::save(&ctx, uuid).await?,
+            VirtCommand::SaveTo { uuid, path, may_resume } => {
+                power::save_to(&ctx, uuid, path, may_resume).await?
+            }
+            VirtCommand::RestoreFrom(uuid, path) => power::restore_from(&ctx, uuid, path).await?,
             VirtCommand::Count(uuid) => return guest::count(&ctx, uuid).await.map(Outcome::Counters),
             VirtCommand::SetPassword(uuid, user, password) => {
                 guest::set_password(&ctx, uuid, &user, &password).await?;

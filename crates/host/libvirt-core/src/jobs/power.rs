@@ -3,8 +3,8 @@
 use super::context::JobContext;
 use super::timeouts::JobTimeouts;
 use crate::calls::{
-    Create, Define, Destroy, DomainByUuid, DomainState, Reset, Resume, Save, Shutdown, Suspend, UNDEFINE_ALL,
-    Undefine,
+    Create, Define, Destroy, DomainByUuid, DomainState, RESTORE_PAUSED, Reset, RestoreFrom, Resume, Save,
+    SaveTo, Shutdown, Suspend, UNDEFINE_ALL, Undefine,
 };
 use crate::command::{Fault, State};
 use crate::event::{Event, Lifecycle};
@@ -78,6 +78,37 @@ pub(super) async fn save(ctx: &JobContext, uuid: Uuid) -> Result<(), Fault> {
     let Some(domain) = find_if_exists(ctx, uuid).await? else { return Ok(()) };
     let saved = ctx.call(Save { domain: domain.clone(), flags: 0 }).await;
     unless(ctx, &domain, |s| !s.is_active(), saved).await
+}
+
+pub(super) async fn save_to(
+    ctx: &JobContext,
+    uuid: Uuid,
+    path: String,
+    may_resume: bool,
+) -> Result<(), Fault> {
+    let Some(domain) = find_if_exists(ctx, uuid).await? else { return Ok(()) };
+
+    // A QEMU that has sent all its memory refuses to do that again until the guest has run.
+    if may_resume && state(ctx, &domain).await? == State::Paused {
+        resume(ctx, uuid).await?;
+    }
+
+    // After a failure libvirt would resume a guest that it has paused itself.
+    if state(ctx, &domain).await? == State::Running {
+        pause(ctx, uuid).await?;
+    }
+
+    let saved = ctx.call(SaveTo { domain: domain.clone(), path, xml: None, flags: 0 }).await;
+    unless(ctx, &domain, |s| !s.is_active(), saved).await
+}
+
+pub(super) async fn restore_from(ctx: &JobContext, uuid: Uuid, path: String) -> Result<(), Fault> {
+    let domain = find(ctx, uuid).await?;
+    if state(ctx, &domain).await?.is_active() {
+        return Ok(());
+    }
+
+    ctx.call(RestoreFrom { path, xml: None, flags: RESTORE_PAUSED }).await
 }
 
 pub(super) async fn pause(ctx: &JobContext, uuid: Uuid) -> Result<(), Fault> {
