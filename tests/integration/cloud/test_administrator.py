@@ -50,9 +50,7 @@ def test_a_join_file_has_no_secret_and_ends_when_it_is_replaced_or_withdrawn(sit
 
 
 def test_a_join_file_works_once_and_an_interrupted_join_can_be_repeated(site, tmp_path):
-    addresses = [f"127.0.0.1:{free_port()}", "--peer", f"127.0.0.1:{free_port()}"]
-    if "127.0.0.1" not in loligo("cloud member list --dir", site.dir).splitlines()[1].split()[-1]:
-        addresses += ["--own-peer", f"127.0.0.1:{free_port()}"]
+    addresses = [f"127.0.0.1:{free_port()}", "--peer", f"127.0.0.1:{free_port()}", "--own-peer", f"127.0.0.1:{free_port()}"]
     loligo("cloud member add c", *addresses, "--dir", site.dir, "--out", "file")
 
     loligo_refuses(1, "has a store already", "cloud join file --dir", site.dir / "cloud")
