@@ -81,6 +81,20 @@ struct Login {
     is_v1: bool,
 }
 
+impl Login {
+    /// Ceph's programs ask only for tickets that are about to end, but their others may be of wiped secrets.
+    ///
+    /// A client gets none for the manager: Linux wants none, and fails its login if it has one too many.
+    fn unrequested_tickets(&self) -> u32 {
+        if !self.reclaim {
+            return 0;
+        }
+
+        let manager = if self.name.kind == EntityType::CLIENT { 0 } else { EntityType::MGR.0 };
+        (EntityType::OSD.0 | EntityType::MDS.0 | manager).into()
+    }
+}
+
 /// A successful login.
 struct Granted {
     reply: Bytes,
@@ -268,8 +282,7 @@ impl MonAuthenticator {
 
             e.blob(sealed.as_slice());
 
-            // Ceph's clients ask only for tickets that are about to end. Their others may be of wiped secrets.
-            let keys = if login.reclaim { u32::MAX } else { req.other_keys };
+            let keys = req.other_keys | login.unrequested_tickets();
             let infos = self.service_tickets(login, keys, &entity);
             let mut extra = Encoder::new(Features::default());
             if !infos.is_empty() {

@@ -618,3 +618,16 @@ fn our_daemons_say_that_they_read_aes256k() {
     assert!(cephx::proto::is_stock_rotating_request(&[0, 4]));
     assert!(!cephx::proto::is_stock_rotating_request(&[0, 2]));
 }
+
+#[test]
+fn a_client_gets_no_ticket_that_linux_does_not_want() {
+    let w = world(AuthConfig::default(), KeyType::Aes);
+    let name = AuthName::parse("client.admin").unwrap();
+    let key = w.ks.borrow().data.secrets[&name].key.clone();
+    let linux = TicketStore::new(name, key, &[EntityType::MON, EntityType::OSD, EntityType::MDS]).shared();
+
+    for _ in 0..2 {
+        w.login(&linux, &BOTH).unwrap();
+        assert!(linux.borrow().ticket(EntityType::MGR, w.env.now()).is_none());
+    }
+}
