@@ -20,8 +20,8 @@ pub mod request {
     pub const ROTATING_KEY: u16 = 0x0400;
 }
 
-/// Follows [`request::ROTATING_KEY`] in the request of a daemon of ours. Ceph's daemons send nothing there, and
-/// its monitors read nothing.
+/// Follows [`request::ROTATING_KEY`] in the request of a daemon of ours. Ceph's daemons send nothing there,
+/// and its monitors read nothing.
 pub const READS_AES256K: &[u8] = b"aes256k";
 
 /// True for a request for rotating secrets whose sender may know no cipher but `aes`.

@@ -14,7 +14,8 @@ const NAME: &str = "memory";
 /// No event tells that somebody waits to read a FIFO.
 const READER_POLL: Duration = Duration::from_millis(10);
 
-/// The path of one transfer. Its folder ends with it, so a libvirt that comes late cannot create a file there.
+/// The path of one transfer. Its folder ends with it, so a libvirt that comes late cannot create a file
+/// there.
 pub struct Endpoint {
     folder: PathBuf,
     /// The pipe that the path leads to. It stays open until then, so its number names no other file.

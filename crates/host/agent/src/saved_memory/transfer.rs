@@ -1,8 +1,8 @@
 //! [`Transfer`]: a thread that encrypts what libvirt saves, or decrypts what it restores.
 //!
 //! libvirt writes a header that says "partial", and the guest's memory. It then opens the path again, writes
-//! the header once more as "complete", and only then ends QEMU. That second write waits at a [`Gate`] until our
-//! file is durable. So whatever fails, the agent included, either QEMU or the file has the guest.
+//! the header once more as "complete", and only then ends QEMU. That second write waits at a [`Gate`] until
+//! our file is durable. So whatever fails, the agent included, either QEMU or the file has the guest.
 
 use super::cipher::{CHUNK_BYTES, Cipher, Salt};
 use super::pipes::{Endpoint, Gate};

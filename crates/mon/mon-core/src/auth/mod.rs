@@ -4,6 +4,7 @@ pub(crate) mod ciphers;
 pub(crate) mod commands;
 mod ids;
 mod keys;
+pub(crate) mod rotation;
 mod state;
 
 pub use ids::Ids;

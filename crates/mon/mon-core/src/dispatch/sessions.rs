@@ -27,8 +27,8 @@ impl MonCore {
 
     /// After a wipe of rotating secrets, a new login is the one way to give all kinds of clients new tickets.
     ///
-    /// A session ends a tick later, and not while the leader works for it. Otherwise the client that has asked
-    /// for the wipe would miss its answer, and ask again.
+    /// A session ends a tick later, and not while the leader works for it. Otherwise the client that has
+    /// asked for the wipe would miss its answer, and ask again.
     pub(super) fn end_outdated_sessions(&mut self) {
         let epoch = self.view.auth.epoch();
         let is_new_epoch = std::mem::replace(&mut self.volatile.auth_epoch, epoch) != epoch;

@@ -43,8 +43,8 @@ impl Row {
 
 fn handlers() -> BTreeMap<&'static str, Run> {
     let of_monitors = [
-        auth::ciphers::COMMANDS,
         auth::commands::COMMANDS,
+        auth::rotation::COMMANDS,
         config::commands::COMMANDS,
         health::commands::COMMANDS,
         health::status::COMMANDS,

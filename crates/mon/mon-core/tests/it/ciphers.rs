@@ -1,4 +1,5 @@
-//! The cipher of service tickets follows the format level, the operator, and the daemons that ask for secrets.
+//! The cipher of service tickets follows the format level, the operator, and the daemons that ask for
+//! secrets.
 
 use crate::levels::upgrade_monitor;
 use ::levels::StorageLevel;

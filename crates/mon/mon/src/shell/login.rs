@@ -81,8 +81,8 @@ impl Shell {
         }
     }
 
-    /// Ceph's daemons ask for rotating secrets only when theirs end, so they would not notice a wipe. They take
-    /// an answer that they have not asked for.
+    /// Ceph's daemons ask for rotating secrets only when theirs end, so they would not notice a wipe. They
+    /// take an answer that they have not asked for.
     pub(super) fn push_rotating_secrets(&self, conn: &Connection) {
         let Some(authenticator) = self.authenticator.get() else { return };
         let is_due = |peer: &AuthedPeer| {
