@@ -25,7 +25,8 @@ class Project:
 
     def swift(self, method, path, body=None, headers=None):
         head = {"x-auth-token": self.login.token, "content-type": "application/octet-stream"} | (headers or {})
-        with urllib.request.urlopen(urllib.request.Request(f"{self.url}/swift/v1/AUTH_{self.id}/{path}", body, head, method=method)) as answer:
+        request = urllib.request.Request(f"{self.url}/swift/v1/AUTH_{self.id}/{path}", body, head, method=method)
+        with urllib.request.urlopen(request) as answer:
             return answer.read()
 
     def upload(self, container, segments, data):
