@@ -326,10 +326,7 @@ pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> 
     ensure_own(ctx, all, &visibility);
 
     let rule = find_rule(all, &visibility, ctx.param("id"))?;
-    let rule = match all.groups.get(&rule.group) {
-        Some(group) => rule.to_change_in(group, ctx, rule::DELETE_SECURITY_GROUP_RULE)?,
-        None => rule.to_change(ctx, rule::DELETE_SECURITY_GROUP_RULE)?,
-    };
+    let rule = rule.to_change(ctx, rule::DELETE_SECURITY_GROUP_RULE)?;
 
     if let Some(mut group) = all.groups.get(&rule.group).map(Owned::for_cloud) {
         group.meta.touch(ctx.now);

@@ -4,7 +4,7 @@ use crate::input::forbidden;
 use cloud_state::rights::Grant::{self, Admin, InParentProject, InProject, SystemReader};
 use cloud_state::rights::{ADMIN, ANYBODY, OWNER};
 
-/// The owner of a network may delete any port in it, and that of a security group any of its rules.
+/// The owner of a network may delete any port in it.
 const OWNER_OR_PARENTS: &[Grant] = &[Admin, InProject, InParentProject];
 
 cloud_state::rules! {
@@ -44,7 +44,7 @@ cloud_state::rules! {
     DELETE_SECURITY_GROUP = "delete_security_group", OWNER;
     GET_SECURITY_GROUP_RULE = "get_security_group_rule", ANYBODY;
     CREATE_SECURITY_GROUP_RULE = "create_security_group_rule", OWNER;
-    DELETE_SECURITY_GROUP_RULE = "delete_security_group_rule", OWNER_OR_PARENTS;
+    DELETE_SECURITY_GROUP_RULE = "delete_security_group_rule", OWNER;
     GET_ROUTER = "get_router", ANYBODY;
     CREATE_ROUTER = "create_router", OWNER;
     UPDATE_ROUTER = "update_router", OWNER;

@@ -171,7 +171,7 @@ pub fn name_ports(state: &mut State, now: Utime, server: &str, hostname: &str) {
     }
 }
 
-/// All ports of a server join a security group of its project, or leave it.
+/// A server's ports that the caller sees join a security group of its project, or leave it.
 pub fn set_group(
     ctx: &Ctx<'_>,
     state: &mut State,
@@ -181,8 +181,11 @@ pub fn set_group(
     joins: bool,
 ) -> Result<(), Fault> {
     let group = groups_of(ctx, state, project, &[name.to_owned()])?.remove(0);
-    let ports = of(&state.network, server).map(|port| port.to_change(ctx, rule::UPDATE_PORT));
-    let ports: Vec<Port> = ports.collect::<Result<_, _>>()?;
+
+    let visibility = Visibility::of(ctx);
+    let seen = of(&state.network, server).filter(|port| visibility.port(&state.network, port));
+    let ports: Vec<Port> =
+        seen.map(|port| port.to_change(ctx, rule::UPDATE_PORT)).collect::<Result<_, _>>()?;
     if ports.is_empty() {
         return Err(Fault::not_found(format!("Instance {server} has no ports.")));
     }

@@ -132,3 +132,16 @@ fn the_owner_of_a_network_can_only_delete_another_projects_port() {
     let deletion = "DELETE /network/v2.0/ports/$ports changes GET /network/v2.0/ports/$ports";
     assert_eq!(trespasses(scene, &seen), [deletion]);
 }
+
+#[test]
+fn the_owner_of_a_security_group_does_not_delete_another_projects_rule_in_it() {
+    let mut scene = Scene::default();
+    scene.login("admin", "admin");
+
+    let rule = r#"{"security_group_id":"$security-groups","direction":"ingress","protocol":"47","project_id":"^project"}"#;
+    let request = format!(r#"POST /network/v2.0/security-group-rules {{"security_group_rule":{rule}}}"#);
+    let made = make(&mut scene, "admin", &request);
+
+    let id = made["security_group_rule"]["id"].as_str().unwrap();
+    assert_eq!(scene.call("member", &format!("DELETE /network/v2.0/security-group-rules/{id}")).status, 403);
+}
