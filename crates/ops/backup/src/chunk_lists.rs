@@ -153,6 +153,20 @@ impl Saver<'_> {
         Ok(tree)
     }
 
+    /// Gives their trees.
+    async fn save_parts(&mut self) -> anyhow::Result<Vec<Id>> {
+        let trees = self.each_part(async |part| self.save_part(part).await).await?;
+
+        // Another part or disk may have found damage in a tree that was taken over unread.
+        self.is_trusted = false;
+        self.unchanged.take();
+        let mend = async |part: usize| {
+            let is_sound = !self.repository.is_unreadable(BlobKind::Tree, trees[part]);
+            if is_sound { Ok(trees[part]) } else { self.save_part(part).await }
+        };
+        self.each_part(mend).await
+    }
+
     /// Works on several parts at a time, so that scattered changes fill the connections, too.
     async fn each_part<T>(&self, work: impl AsyncFn(usize) -> anyhow::Result<T>) -> anyhow::Result<Vec<T>> {
         let parts = 0..self.source.size.div_ceil(PART_BYTES) as usize;
@@ -197,7 +211,7 @@ impl Repository {
     ) -> anyhow::Result<(Node, u64)> {
         let size = source.size;
         let from_parent = source.overlap.saturating_sub(earlier.size).div_ceil(CHUNK_BYTES) as usize;
-        let saver = Saver {
+        let mut saver = Saver {
             repository: self,
             progress: Progress::new(format!("saving {}", source.label), source.changed.len() + from_parent),
             is_trusted: earlier.tree.is_some_and(|tree| self.known.borrow().whole_disks.contains(&tree)),
@@ -213,7 +227,7 @@ impl Repository {
             return Ok((Node::file(name, timestamp(time), size, chunks), saver.bytes_read.get()));
         }
 
-        let trees = saver.each_part(async |part| saver.save_part(part).await).await?;
+        let trees = Box::pin(saver.save_parts()).await?;
         let tree = self.put_tree(&parts::disk_tree(&trees)).await?;
 
         let whole_disks = &mut self.known.borrow_mut().whole_disks;

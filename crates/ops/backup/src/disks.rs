@@ -3,7 +3,7 @@
 use crate::chunk_lists::Source;
 use crate::repository::{AT_ONCE, Repository};
 use anyhow::{Context, ensure};
-use backup_core::{CHUNK_BYTES, Disk, Node};
+use backup_core::{CHUNK_BYTES, Disk, Id, Node};
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
 use rados::{Local, Pool};
@@ -13,6 +13,8 @@ use std::collections::BTreeSet;
 
 /// The names of the RBD snapshots that backups take begin so.
 pub const SNAPSHOT_PREFIX: &str = "loligo-backup.";
+/// Each disk is read whole once in so many seconds.
+const FULL_PASS_PERIOD: u64 = 32 * 86_400;
 
 /// Opens `POOL` or `POOL/NAMESPACE`.
 pub async fn pool(rados: &Local, name: &str) -> anyhow::Result<Pool<Local>> {
@@ -66,6 +68,38 @@ fn base(image: &LocalImage, disk: &Disk) -> Option<rbd::Snap> {
     Some(old.clone())
 }
 
+/// True if a new period of the image has begun between two snapshots' times. The images' periods are spread.
+///
+/// A rollback by librbd that is killed at once leaves a valid map without the latest changes. No later
+/// comparison of snapshots finds those, so once in each period the disk is read without an earlier backup.
+fn is_full_pass_due(image_id: &str, since: u32, time: u32) -> bool {
+    let [a, b, c, d, ..] = Id::of(image_id.as_bytes()).0;
+    let period =
+        |time: u32| (u64::from(time) + u64::from(u32::from_be_bytes([a, b, c, d]))) / FULL_PASS_PERIOD;
+    period(since) != period(time)
+}
+
+/// A snapshot that was removed meanwhile reads as zeros, without any error.
+async fn still_has(image: &LocalImage, snap: &rbd::Snap) -> anyhow::Result<bool> {
+    let header = rbd::Header::load(image.pool(), image.id(), true).await?;
+    Ok(header.user_snap(&snap.info.name).is_ok_and(|now| now.info.id == snap.info.id))
+}
+
+/// The base that holds, and the chunks that differ from it. A scan against one that has gone misses changes.
+async fn changes<B>(
+    base: Option<B>,
+    scan: impl AsyncFn(Option<&B>) -> anyhow::Result<BTreeSet<usize>>,
+    still_exists: impl AsyncFn(&B) -> anyhow::Result<bool>,
+) -> anyhow::Result<(Option<B>, BTreeSet<usize>)> {
+    if let Some(base) = base {
+        let changed = scan(Some(&base)).await?;
+        if still_exists(&base).await? {
+            return Ok((Some(base), changed));
+        }
+    }
+    Ok((None, scan(None).await?))
+}
+
 impl Repository {
     /// Stores the snapshot that an image is open at. With the file of an earlier backup, it reads only the
     /// chunks that have changed. Gives the file or folder, its description, and the bytes that it read.
@@ -81,17 +115,32 @@ impl Repository {
         let size = image.size();
         let snap = header.snap(image.snap())?.clone();
 
-        let (since, earlier) = match earlier.and_then(|(file, disk)| Some((file, base(image, disk)?))) {
-            Some((file, base)) => self.earlier(file).await?.map(|earlier| (base.info.id, earlier)).unzip(),
+        let earlier = earlier.and_then(|(file, disk)| Some((file, base(image, disk)?)));
+        let is_full_pass = earlier.as_ref().is_some_and(|(_, base)| {
+            is_full_pass_due(image.id(), base.info.timestamp.sec, snap.info.timestamp.sec)
+        });
+        let (since, earlier) = match earlier.filter(|_| !is_full_pass) {
+            Some((file, base)) => self.earlier(file).await?.map(|earlier| (base, earlier)).unzip(),
             None => (None, None),
         };
 
-        let mut changed = BTreeSet::new();
-        let mark_changed = |offset: u64, length: u64| {
-            let end = (offset + length).min(size).div_ceil(CHUNK_BYTES) as usize;
-            changed.extend((offset / CHUNK_BYTES) as usize..end);
+        let scan = async |since: Option<&rbd::Snap>| {
+            let mut changed = BTreeSet::new();
+            let mark_changed = |offset: u64, length: u64| {
+                let end = (offset + length).min(size).div_ceil(CHUNK_BYTES) as usize;
+                changed.extend((offset / CHUNK_BYTES) as usize..end);
+            };
+
+            if is_full_pass {
+                Box::pin(image.touched_since(None, mark_changed)).await?;
+            } else {
+                Box::pin(image.changed_since(since.map(|base| base.info.id), mark_changed)).await?;
+            }
+            anyhow::Ok(changed)
         };
-        Box::pin(image.changed_since(since, mark_changed)).await?;
+        let (since, changed) =
+            Box::pin(changes(since, scan, async |base| still_has(image, base).await)).await?;
+        let earlier = since.and(earlier);
 
         let source = Source {
             label: format!("{pool}/{}", image.name()),
@@ -103,10 +152,7 @@ impl Repository {
         let (file, bytes_read) =
             Box::pin(self.save_chunk_list(name, time, source, earlier.unwrap_or_default())).await?;
 
-        // A snapshot that was removed meanwhile reads as zeros, without any error.
-        let header_now = rbd::Header::load(image.pool(), image.id(), true).await?;
-        let still_exists = header_now.user_snap(&snap.info.name).is_ok_and(|now| now.info.id == snap.info.id);
-        ensure!(still_exists, "its snapshot was removed");
+        ensure!(still_has(image, &snap).await?, "its snapshot was removed");
 
         let as_text = |(key, value): (String, Bytes)| Some((key, String::from_utf8(value.into()).ok()?));
         let description = Disk {
@@ -120,5 +166,40 @@ impl Repository {
             metadata: image.metadata().await?.into_iter().filter_map(as_text).collect(),
         };
         Ok((file, description, bytes_read))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    #[tokio::test]
+    async fn a_base_that_is_removed_during_the_scan_is_not_built_upon() {
+        for (is_removed, expected) in [(false, (Some("base"), vec![1])), (true, (None, vec![0, 1, 2]))] {
+            let is_there = Cell::new(true);
+            let scan = async |base: Option<&&str>| {
+                is_there.set(!is_removed);
+                anyhow::Ok(if base.is_some() { BTreeSet::from([1]) } else { BTreeSet::from([0, 1, 2]) })
+            };
+
+            let (base, changed) = changes(Some("base"), scan, async |_| Ok(is_there.get())).await.unwrap();
+            assert_eq!((base, Vec::from_iter(changed)), expected);
+        }
+    }
+
+    #[test]
+    fn each_disk_has_one_full_pass_in_32_days_and_not_all_on_one_day() {
+        let mut days = BTreeSet::new();
+        for image in (0..100).map(|n| format!("{n:x}")) {
+            for step in [3600, 86_400] {
+                let start = 1_800_000_000;
+                let times = (start..start + 32 * 86_400).step_by(step as usize);
+                let due = Vec::from_iter(times.filter(|time| is_full_pass_due(&image, *time, time + step)));
+                assert_eq!(due.len(), 1);
+                days.insert((due[0] - start) / 86_400);
+            }
+        }
+        assert!(days.len() > 24, "{days:?}");
     }
 }

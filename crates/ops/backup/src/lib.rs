@@ -39,6 +39,7 @@ mod survey;
 #[cfg(test)]
 mod tests;
 mod trees;
+mod unreadable;
 mod waiting;
 mod window_cache;
 mod workers;

@@ -7,6 +7,7 @@ use crate::window_cache::WindowCache;
 use crate::workers::compute;
 use crate::{InFlight, Store, now, random, timestamp};
 use anyhow::{Context, anyhow, bail, ensure};
+use backup_core::prune::Blobs;
 use backup_core::{
     BlobKind, CHUNK_BYTES, Config, Damage, Id, IndexFile, Item, Key, KeyFile, Known, Manifest, Node, Pack,
     Snapshot, Tree, decode_file, encode_file, pack,
@@ -103,6 +104,7 @@ pub struct Repository {
     pub(crate) index: RefCell<StoreIndex>,
     /// It holds for that index.
     pub(crate) known: RefCell<Known>,
+    pub(crate) unreadable: RefCell<Blobs>,
     pub(crate) snapshots: RefCell<Option<Snapshots>>,
     pub(crate) unindexed: RefCell<Vec<Pack>>,
     /// The bytes of the packs in the index files that were written since the index was read.
@@ -148,6 +150,7 @@ impl Repository {
             held: Held::default(),
             index: RefCell::default(),
             known: RefCell::default(),
+            unreadable: RefCell::default(),
             snapshots: RefCell::default(),
             unread_bytes: Cell::new(0),
             unindexed: RefCell::default(),
@@ -296,7 +299,7 @@ impl Repository {
     }
 
     pub(crate) fn has_blob(&self, kind: BlobKind, id: Id) -> bool {
-        self.index.borrow().has(kind, id)
+        !self.is_unreadable(kind, id) && self.index.borrow().has(kind, id)
     }
 
     /// Stores a blob, unless the repository has it.
@@ -325,6 +328,9 @@ impl Repository {
 
         // Only a pack that is stored may enter the index.
         self.index.borrow_mut().fresh.add(pack.clone());
+        for blob in &pack.blobs {
+            self.unreadable.borrow_mut().remove(&(blob.kind, blob.id));
+        }
         self.unindexed.borrow_mut().push(pack);
 
         let is_due = self.unindexed.borrow().len() >= UNINDEXED_MAX;
@@ -365,18 +371,23 @@ impl Repository {
 
         // A blob whose pack was lost may have been stored again.
         let mut why = format!("the store lacks the blob {}", id.short());
-        for location in locations {
+        for location in &locations {
             let path = path(DATA, location.pack);
-            let Some(sealed) = self.sealed_blob(&location).await? else {
+            let Some(sealed) = self.sealed_blob(location).await? else {
                 why = format!("{path} is missing");
                 continue;
             };
 
             let key = self.key.clone();
-            match spawn_blocking(move || pack::open(&key, &location.blob, &sealed)).await? {
+            let blob = location.blob;
+            match spawn_blocking(move || pack::open(&key, &blob, &sealed)).await? {
                 Ok(content) => return Ok(Ok(content)),
                 Err(damage) => why = format!("{path} is damaged: {damage}"),
             }
+        }
+
+        if !locations.is_empty() {
+            self.note_unreadable(kind, id, &why);
         }
         Ok(Err(why))
     }

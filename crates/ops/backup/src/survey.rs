@@ -81,9 +81,14 @@ impl Repository {
         if lost.is_empty() {
             self.cache.write(LISTED_NOTE, &now());
         } else {
-            self.cache.remove(LISTED_NOTE);
+            self.forget_listing();
         }
         Ok(lost)
+    }
+
+    /// The next backup lists all packs.
+    pub(crate) fn forget_listing(&self) {
+        self.cache.remove(LISTED_NOTE);
     }
 
     /// From now on each lock lists all packs, however large the store is.

@@ -3,8 +3,8 @@
 use super::segment::{Batch, Segment};
 use super::{StoreIndex, Totals, table};
 use crate::repository::{INDEX, Repository, WHOLE, path};
-use crate::waiting;
-use backup_core::survey::Extent;
+use crate::{now, waiting};
+use backup_core::survey::{Extent, PERIOD};
 use backup_core::{Damage, Id, Index, IndexFile, Known, Pack, decode_file};
 use futures_util::future::try_join_all;
 use futures_util::stream::LocalBoxStream;
@@ -23,6 +23,8 @@ const SEGMENTS_MAX: usize = 64;
 /// The index files that are fetched together have so many bytes, unless one alone has more.
 const FETCHED_BYTES: u64 = 4 << 20;
 const KNOWN_NOTE: &str = "known";
+/// No index file in the cache was fetched before this time.
+const FETCHED_NOTE: &str = "fetched";
 
 /// An index file's id, its length, and its entries.
 type ReadFile = (Id, u64, Result<Vec<Pack>, Damage>);
@@ -178,12 +180,36 @@ impl Repository {
         }
     }
 
+    pub(crate) fn forget_known(&self) {
+        self.known.take();
+        self.cache.remove(KNOWN_NOTE);
+    }
+
+    /// Once a week all index files are fetched anew. Their copies would hide that one has been damaged.
+    fn discard_old_segments(&self) {
+        let is_recent = |time: i64| (0..PERIOD).contains(&(now() - time));
+        if self.cache.read(FETCHED_NOTE).is_some_and(is_recent) {
+            return;
+        }
+
+        self.index.borrow_mut().segments.clear();
+        let cached = self.cache.folder.as_deref().map(Segment::open_all).unwrap_or_default();
+        cached.iter().for_each(Segment::discard);
+        self.cache.write(FETCHED_NOTE, &now());
+    }
+
     /// Reads the index at the beginning of a lock, and looks for lost packs.
     pub(crate) async fn load_index(&self, extent: Extent) -> anyhow::Result<()> {
         self.unindexed.take();
         self.reserved.take();
         self.windows.clear();
+        self.unreadable.take();
         self.cache.tidy();
+
+        // A reader is better off with the copy of a damaged file.
+        if extent != Extent::Sample {
+            self.discard_old_segments();
+        }
 
         let load = || async {
             self.read_index().await?;

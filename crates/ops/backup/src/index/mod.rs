@@ -57,6 +57,14 @@ impl StoreIndex {
         segment::packs(&self.segments, first, last)
     }
 
+    /// Those whose ids are above the mark of their index file, if that has one.
+    pub fn packs_above(
+        &self,
+        marks: &BTreeMap<Id, Id>,
+    ) -> impl Iterator<Item = io::Result<(Id, u64)>> + use<> {
+        segment::packs_above(&self.segments, marks)
+    }
+
     /// The sound index files.
     pub fn files(&self) -> BTreeMap<Id, Totals> {
         self.segments.iter().flat_map(Segment::files).collect()

@@ -254,6 +254,10 @@ impl Segment {
         within.filter(move |read| read.as_ref().map_or(true, |record| is_live[number_of(record)]))
     }
 
+    fn packs(&self, first: Id, last: Id) -> impl Iterator<Item = io::Result<Record>> + use<> {
+        self.between(record(Tag::Pack, first, &[], 0), field(&record(Tag::Pack, last, &[], 0), 0))
+    }
+
     pub fn locations(&self, kind: BlobKind, id: Id) -> impl Iterator<Item = io::Result<Location>> + use<> {
         let location = move |record: Record| {
             let number = |at| u32::from_be_bytes(field(&record, FIELDS_AT + 32 + at));
@@ -274,12 +278,27 @@ pub fn packs(
     first: Id,
     last: Id,
 ) -> impl Iterator<Item = io::Result<(Id, u64)>> + use<> {
-    let first = record(Tag::Pack, first, &[], 0);
-    let last = field(&record(Tag::Pack, last, &[], 0), 0);
-    let records = table::merge(segments.iter().map(|segment| segment.between(first, last)).collect());
+    distinct_packs(segments.iter().map(|segment| segment.packs(first, last)).collect())
+}
 
+/// The same for the packs whose ids are above the mark of their index file. Without a mark, all of a file's.
+pub fn packs_above(
+    segments: &[Segment],
+    marks: &BTreeMap<Id, Id>,
+) -> impl Iterator<Item = io::Result<(Id, u64)>> + use<> {
+    let above = |segment: &Segment| {
+        let marks = Vec::from_iter(segment.files.values().map(|(file, _)| marks.get(file).copied()));
+        let is_above = move |record: &Record| Some(id_of(record)) > marks[number_of(record)];
+        segment.packs(Id::default(), Id([0xff; 32])).filter(move |read| read.as_ref().map_or(true, &is_above))
+    };
+    distinct_packs(segments.iter().map(above).collect())
+}
+
+fn distinct_packs<I: Iterator<Item = io::Result<Record>>>(
+    sources: Vec<I>,
+) -> impl Iterator<Item = io::Result<(Id, u64)>> {
     let pack = |record: Record| (id_of(&record), u64::from_be_bytes(field(&record, FIELDS_AT)));
     let mut previous = None;
-    let packs = records.map(move |read| read.map(pack));
+    let packs = table::merge(sources).map(move |read| read.map(pack));
     packs.filter(move |read| read.as_ref().map_or(true, |(id, _)| previous.replace(*id) != Some(*id)))
 }

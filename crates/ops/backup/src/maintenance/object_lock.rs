@@ -6,6 +6,7 @@
 use crate::now;
 use crate::repository::{CONFIG, DATA, INDEX, KEYS, Repository, SNAPSHOTS, path};
 use crate::s3::{DefaultRetention, is_denied};
+use anyhow::ensure;
 use backup_core::Id;
 use backup_core::object_lock::horizon;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -65,16 +66,25 @@ impl Repository {
         extended.files = files;
         extended.packs_of.retain(|id| index_ids.contains(id));
 
+        let mut damaged = Vec::new();
+
         // One at a time: a file that waited for the packs of another would lose its connection.
         for id in Vec::from_iter(index_ids.difference(&extended.packs_of).copied()) {
-            // A verification mends a damaged file.
-            let Some((_, _, Ok(packs))) = self.index_files([(id, 0)]).try_next().await? else { continue };
+            let Some((_, _, Ok(packs))) = self.index_files([(id, 0)]).try_next().await? else {
+                damaged.push(path(INDEX, id));
+                continue;
+            };
             self.retain(packs.iter().map(|pack| path(DATA, pack.id)).collect(), rule, until).await?;
             extended.packs_of.insert(id);
             self.cache.write(EXTENDED_NOTE, &extended);
         }
 
         self.cache.write(EXTENDED_NOTE, &extended);
+        ensure!(
+            damaged.is_empty(),
+            "it is not extended for the packs of the damaged {}: verify the store",
+            damaged.join(", ")
+        );
         Ok(until)
     }
 
@@ -91,5 +101,28 @@ impl Repository {
             Err(error) if is_denied(&error) => Ok(Extension::Denied),
             extension => extension,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::Site;
+    use backup_core::IndexFile;
+
+    #[tokio::test]
+    async fn a_damaged_index_file_fails_the_extension_after_the_others_are_done() {
+        let site = Site::new();
+        let repository = site.open().await;
+        let sound = repository.put_file(INDEX, &IndexFile::default()).await.unwrap();
+        let damaged = path(INDEX, Id::default());
+        repository.store.put(&damaged, "rotten".into()).await.unwrap();
+
+        let rule = DefaultRetention { mode: "COMPLIANCE".into(), seconds: 86_400 };
+        let why = repository.extend_by(&rule).await.unwrap_err().to_string();
+        assert!(why.contains(&damaged), "{why}");
+
+        let extended: Extended = repository.cache.read(EXTENDED_NOTE).unwrap();
+        assert_eq!(extended.packs_of, BTreeSet::from([sound]));
     }
 }

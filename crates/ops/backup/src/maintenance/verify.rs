@@ -2,7 +2,8 @@
 //!
 //! The packs are read without a lock, so pruning goes on meanwhile. One that is missing or damaged counts
 //! only if the index still has it at the end. They are read in the order of their ids, and the cache notes
-//! how far that has come, so an interrupted verification goes on from there.
+//! for each index file how far that has come. So an interrupted verification goes on from there, and also
+//! reads all packs of the index files that are new.
 
 use super::{INDEX_BLOBS_MAX, OnDamage};
 use crate::repository::{DATA, INDEX, Repository, WHOLE, path};
@@ -17,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const POSITION_NOTE: &str = "verifying";
 /// The position is noted after so many packs.
 const NOTED_PACKS: usize = 256;
-/// A verification that has stood still for so many seconds begins anew.
-const PAUSE_MAX: i64 = 40 * 86_400;
+/// A verification that was begun so many seconds ago begins anew.
+const AGE_MAX: i64 = 40 * 86_400;
 
 /// What a verification has found.
 #[derive(Debug, Default)]
@@ -38,9 +39,10 @@ pub struct Findings {
 /// How far a verification has come.
 #[derive(Serialize, Deserialize, Default)]
 struct Position {
+    /// Of its first attempt.
     time: i64,
-    /// All packs up to this one are read.
-    last: Option<Id>,
+    /// By index files: all their packs up to this one are read.
+    marks: BTreeMap<Id, Id>,
     packs: usize,
     bytes: u64,
     /// Each with what is wrong with it.
@@ -58,48 +60,48 @@ impl Repository {
         Ok(Some((blobs.map(|blobs| Pack { id, blobs }), bytes)))
     }
 
-    /// Reads the packs of the index behind a position, and moves that along.
-    async fn check_packs(&self, position: &mut Position) -> anyhow::Result<()> {
-        let done = position.last;
+    /// Reads the packs that a position lacks. `last` follows the newest of them.
+    async fn check_packs(&self, position: &mut Position, last: &mut Option<Id>) -> anyhow::Result<()> {
         let total = self.index.borrow().totals().packs as usize;
-        let packs = self.index.borrow().packs(done.unwrap_or_default(), Id([0xff; 32]));
-        let is_done = |id: &std::io::Result<Id>| id.as_ref().is_ok_and(|id| Some(*id) == done);
-        let unread = packs.map(|pack| pack.map(|(id, _)| id)).skip_while(is_done);
+        let unread = self.index.borrow().packs_above(&position.marks);
 
         // Somebody may have put a bad pack right since the interruption.
         let suspects = Vec::from_iter(position.bad.keys().copied());
-        let progress = Progress::new("verifying", total.saturating_sub(position.packs) + suspects.len());
+        let rechecks = suspects.len();
+        let progress = Progress::new("verifying", total.saturating_sub(position.packs) + rechecks);
 
-        let check = async |id: std::io::Result<Id>| {
+        let check = async |(n, id): (usize, std::io::Result<Id>)| {
             let id = id?;
-            anyhow::Ok((id, self.check_pack(id).await?))
+            anyhow::Ok((n, id, self.check_pack(id).await?))
         };
-        let ids = suspects.into_iter().map(Ok).chain(unread);
-        let mut results = stream::iter(ids).map(check).buffered(self.connections());
-        while let Some((id, result)) = results.try_next().await? {
+        let ids = suspects.into_iter().map(Ok).chain(unread.map(|pack| pack.map(|(id, _)| id)));
+        let mut results = stream::iter(ids.enumerate()).map(check).buffered(self.connections());
+        while let Some((n, id, result)) = results.try_next().await? {
             progress.step();
             match &result {
                 Some((Ok(_), _)) => position.bad.remove(&id),
                 Some((Err(damage), _)) => position.bad.insert(id, format!("damaged: {damage}")),
                 None => position.bad.insert(id, "missing".to_owned()),
             };
-            if Some(id) <= position.last {
+            if n < rechecks {
                 continue;
             }
 
-            position.last = Some(id);
+            *last = Some(id);
             position.packs += 1;
             position.bytes += result.map_or(0, |(_, bytes)| bytes);
             // A long list of bad packs makes a note dear.
             if position.packs.is_multiple_of(NOTED_PACKS.max(position.bad.len().next_power_of_two())) {
-                self.note_position(position);
+                self.note_position(position, *last);
             }
         }
         Ok(())
     }
 
-    fn note_position(&self, position: &mut Position) {
-        position.time = now();
+    /// All packs of the present index are read up to the `last` one.
+    fn note_position(&self, position: &mut Position, last: Option<Id>) {
+        let mark = |file: Id| Some((file, position.marks.get(&file).copied().max(last)?));
+        position.marks = self.index.borrow().files().into_keys().filter_map(mark).collect();
         self.cache.write(POSITION_NOTE, position);
     }
 
@@ -168,13 +170,15 @@ impl Repository {
 
     /// Reads all that backups need, and mends the index if it finds damage.
     pub async fn verify(&self) -> anyhow::Result<Findings> {
-        let is_recent = |position: &Position| (0..PAUSE_MAX).contains(&(now() - position.time));
-        let mut position: Position = self.cache.read(POSITION_NOTE).filter(is_recent).unwrap_or_default();
+        let is_recent = |position: &Position| (0..AGE_MAX).contains(&(now() - position.time));
+        let noted = self.cache.read(POSITION_NOTE).filter(is_recent);
+        let mut position = noted.unwrap_or_else(|| Position { time: now(), ..Position::default() });
         let earlier_bytes = position.bytes;
 
         self.locked(false, async { Ok(()) }).await?;
-        let checked = Box::pin(self.check_packs(&mut position)).await;
-        self.note_position(&mut position);
+        let mut last = None;
+        let checked = Box::pin(self.check_packs(&mut position, &mut last)).await;
+        self.note_position(&mut position, last);
         checked?;
 
         let Position { bytes, mut bad, .. } = position;

@@ -152,6 +152,69 @@ async fn a_lost_chunk_in_an_unchanged_part_is_stored_again_whoever_has_noticed_t
 }
 
 #[tokio::test]
+async fn a_tree_that_a_backup_cannot_read_is_stored_again() {
+    for is_of_a_part in [false, true] {
+        let site = Site::new();
+        let mut image = Image { size: UNCUT_BYTES_MAX + CHUNK_BYTES, ..Image::default() };
+        let last_chunk = (UNCUT_BYTES_MAX / CHUNK_BYTES) as usize;
+        image.write(last_chunk, 1);
+        let repository = cutting(&site).await;
+        image.save(&repository).await;
+        assert_eq!(repository.incomplete_backups().await.unwrap(), []);
+
+        let outline = repository.outline(image.last.as_ref().unwrap()).await.unwrap();
+        let disk = &outline.nodes["disk"];
+        let parts = repository.entries(disk).await.unwrap();
+        let tree = if is_of_a_part { parts.last().unwrap() } else { disk }.subtree.unwrap();
+        site.flip(DATA, super::pack_with(&repository, BlobKind::Tree, tree));
+
+        // The same bytes give the same trees.
+        image.write(last_chunk, 1);
+        let repository = cutting(&site).await;
+        image.save(&repository).await;
+        image.assert_saved(&site.open().await).await;
+        assert!(!repository.is_known_whole());
+
+        repository.prune().await.unwrap();
+        image.assert_saved(&site.open().await).await;
+    }
+}
+
+#[tokio::test]
+async fn an_unchanged_part_is_saved_again_if_other_work_finds_its_tree_damaged() {
+    let site = Site::new();
+    let mut image = Image { size: UNCUT_BYTES_MAX + CHUNK_BYTES, ..Image::default() };
+    image.write((UNCUT_BYTES_MAX / CHUNK_BYTES) as usize, 1);
+    let repository = cutting(&site).await;
+    image.save(&repository).await;
+
+    let disk = repository.outline(image.last.as_ref().unwrap()).await.unwrap().nodes.remove("disk").unwrap();
+    let tree = repository.entries(&disk).await.unwrap().last().unwrap().subtree.unwrap();
+    site.flip(DATA, super::pack_with(&repository, BlobKind::Tree, tree));
+
+    let read = async |offset: u64| {
+        if offset == 0 {
+            assert!(repository.try_blob(BlobKind::Tree, tree).await?.is_err());
+        }
+        anyhow::Ok(image.content((offset / CHUNK_BYTES) as usize))
+    };
+    let source = Source {
+        label: "disk".into(),
+        size: image.size,
+        overlap: 0,
+        changed: BTreeSet::from([0]),
+        read: &|offset, _| read(offset).boxed_local(),
+    };
+    let save = async {
+        repository.save_chunk_list("disk", 0, source, repository.earlier(&disk).await?.unwrap()).await?;
+        repository.flush_index().await
+    };
+    repository.locked(false, save).await.unwrap();
+
+    image.assert_saved(&site.open().await).await;
+}
+
+#[tokio::test]
 async fn a_disk_is_cut_only_if_it_is_large_and_the_format_is_allowed() {
     for (size, may_cut, format) in [
         (UNCUT_BYTES_MAX, true, Manifest::FORMAT),

@@ -85,6 +85,8 @@ async fn a_damaged_or_unwritable_cache_costs_only_time() {
             bytes[at] ^= 1;
             fs::write(file, bytes).unwrap();
         }
+        // Without this note the damaged segments would go unread.
+        repository.cache.write("fetched", &crate::now());
         assert_whole(&site.open().await, &backup).await;
     }
 
@@ -236,4 +238,80 @@ async fn a_pack_that_one_listing_has_missed_is_not_pruned() {
 
     assert!(repository.verify().await.unwrap().hurt.is_empty());
     assert_whole(&repository, &backup).await;
+}
+
+#[tokio::test]
+async fn a_blob_that_cannot_be_read_ends_the_trust_in_the_last_listing() {
+    let site = Site::new();
+    let repository = site.open().await;
+    let backup = save(&repository, &["a"]).await.unwrap();
+    repository.incomplete_backups().await.unwrap();
+    site.flip(DATA, pack_with(&repository, BlobKind::Tree, backup.snapshot.tree));
+
+    assert!(repository.reading(repository.outline(&backup)).await.is_err());
+    assert_eq!(repository.cache.read::<i64>("listed"), None);
+    assert_eq!(site.open().await.incomplete_backups().await.unwrap(), [backup.id]);
+}
+
+/// Runs a verification that fails at this pack.
+async fn verify_up_to(site: &Site, pack: Id) {
+    let mut failing = site.open().await;
+    failing.store.on_read = Rc::new(move |read| {
+        ensure!(read != path(DATA, pack), "the store is down");
+        Ok(())
+    });
+    assert!(failing.verify().await.is_err());
+}
+
+#[tokio::test]
+async fn a_resumed_verification_reads_the_packs_that_were_stored_meanwhile() {
+    let site = Site::new();
+    let repository = site.open().await;
+    let names = Vec::from_iter((0..40).map(|n| n.to_string()));
+    let names = Vec::from_iter(names.iter().map(String::as_str));
+    save(&repository, &names[..20]).await.unwrap();
+    let old = repository.list(DATA).await.unwrap();
+    verify_up_to(&site, *old.keys().next_back().unwrap()).await;
+
+    save(&repository, &names[20..]).await.unwrap();
+    let mut new = Vec::from_iter(repository.list(DATA).await.unwrap().into_keys());
+    new.retain(|pack| !old.contains_key(pack));
+    site.flip(DATA, new[0]);
+    site.flip(DATA, new[2]);
+    verify_up_to(&site, new[2]).await;
+
+    let findings = repository.verify().await.unwrap();
+    assert_eq!(findings.damage.len(), 2, "{findings:?}");
+    assert!(!findings.hurt.is_empty());
+}
+
+#[tokio::test]
+async fn failed_attempts_do_not_keep_an_old_verification_alive() {
+    let site = Site::new();
+    let repository = site.open().await;
+    save(&repository, &["a", "b"]).await.unwrap();
+    let last = *repository.list(DATA).await.unwrap().keys().next_back().unwrap();
+
+    for days in [30, 11] {
+        verify_up_to(&site, last).await;
+        let mut note: serde_json::Value = repository.cache.read("verifying").unwrap();
+        note["time"] = (note["time"].as_i64().unwrap() - days * 86_400).into();
+        repository.cache.write("verifying", &note);
+    }
+    assert_eq!(repository.verify().await.unwrap().earlier_bytes, 0);
+}
+
+#[tokio::test]
+async fn the_cache_hides_a_damaged_index_file_for_a_week_at_most() {
+    let site = Site::new();
+    let repository = site.open().await;
+    save(&repository, &["a"]).await.unwrap();
+    repository.incomplete_backups().await.unwrap();
+    site.flip(INDEX, *repository.list(INDEX).await.unwrap().keys().next().unwrap());
+
+    repository.cache.write("fetched", &(crate::now() - backup_core::survey::PERIOD));
+    let new = save(&repository, &["a"]).await.unwrap();
+
+    let other = Repository::open(site.store().with_cache(None), &site.password).await.unwrap();
+    assert_whole(&other, &new).await;
 }
