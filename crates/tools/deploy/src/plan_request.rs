@@ -6,8 +6,8 @@ use crate::args::{
 use crate::{check, show};
 use cmdline::Output;
 use deploy_core::disks::{self, Disks};
-use deploy_core::spec::Role;
-use deploy_core::{Failure, MdsProgram, Networks, Planner, Step, Target, facts};
+use deploy_core::spec::{Role, Spec};
+use deploy_core::{Failure, MdsProgram, Networks, Planner, Step, Target, facts, files};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -147,6 +147,12 @@ fn apply(file: &Path) -> Result<PlanRequest, String> {
     Ok(PlanRequest { named, mons, ..once(vec![], Reach::All, move |p, _| p.apply(&spec)).with_yes() })
 }
 
+/// The cluster's maps lack the hosts that only run guests, and so does the list of a new working folder.
+fn hosts_of_file() -> Vec<Target> {
+    let spec = std::fs::read(files::SPEC).ok().and_then(|bytes| Spec::read(&bytes).ok());
+    spec.and_then(|spec| spec.targets().ok()).unwrap_or_default()
+}
+
 fn mds(command: Mds) -> Result<PlanRequest, String> {
     let (words, to) = match command {
         Mds::Create(Create::Create { daemons }) => (daemons, None),
@@ -227,7 +233,7 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
             once(hosts, Reach::All, |p, names| p.reboot(names, &runtime::short_host()))
         }
         Command::Shutdown { guest_timeout } => {
-            once(vec![], Reach::All, move |p, _| p.shut_down(guest_timeout)).with_yes()
+            once(hosts_of_file(), Reach::All, move |p, _| p.shut_down(guest_timeout)).with_yes()
         }
         Command::Status(output) => PlanRequest::new(&[], Reach::All, Work::Status(output)),
         Command::New { mons, public_network: public, cluster_network: cluster, fsid, .. } => {

@@ -111,10 +111,7 @@ impl Planner<'_> {
         self.disk_services(spec)?;
         self.stewards(spec, dashboards)?;
 
-        // It comes last, so that the next `apply` takes nothing that is still to do for somebody's change.
-        if self.world.cluster().and_then(|cluster| cluster.applied_file.as_ref()) != Some(&spec.text) {
-            self.at_monitor(Step::KeepFile(spec.text.clone()))?;
-        }
+        self.keep_file(spec)?;
         self.at_monitor(Step::Health)
     }
 

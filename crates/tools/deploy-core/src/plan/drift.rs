@@ -2,9 +2,10 @@
 
 use super::line::Line;
 use super::planner::Planner;
-use crate::facts::Host;
+use crate::facts::{Host, Package};
+use crate::failure::Failure;
 use crate::spec::{HostSpec, Role, Spec};
-use crate::step::Daemon;
+use crate::step::{Daemon, Step};
 
 /// The roles that commands give and take.
 fn has_role(host: &Host, role: Role) -> bool {
@@ -43,6 +44,19 @@ fn changes(host: &Host, last: &HostSpec, next: &HostSpec) -> Vec<(String, String
 }
 
 impl Planner<'_> {
+    /// The last step of an `apply`. The next one would take whatever was left undone for somebody's change.
+    pub(super) fn keep_file(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let is_kept =
+            self.world.cluster().and_then(|cluster| cluster.applied_file.as_ref()) == Some(&spec.text);
+        let has_other_build =
+            |name: &String| self.world.host(name).is_ok_and(|host| host.package == Package::Other);
+        if is_kept || spec.hosts.keys().any(has_other_build) {
+            return Ok(());
+        }
+
+        self.at_monitor(Step::KeepFile(spec.text.clone()))
+    }
+
     /// The file of the last `apply`.
     pub(super) fn last_spec(&self) -> Option<Spec> {
         Spec::parse(self.world.cluster()?.applied_file.as_ref()?).ok()

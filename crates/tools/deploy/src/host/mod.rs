@@ -71,7 +71,10 @@ pub fn serve() -> io::Result<()> {
 
 /// Takes one step with the files that it needs, and answers those that it gives. Its work is durable then.
 pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
-    let _turn = system::take_turn()?;
+    // Another command's step may take hours, and a battery does not last so long.
+    let is_urgent = matches!(step, Step::Halt(_) | Step::HaltGuests(_) | Step::PowerOff);
+    let _turn = if is_urgent { None } else { Some(system::take_turn()?) };
+
     let file = |name: &str| files.get(name).with_context(|| format!("{name} was not sent"));
     let mut given = Files::new();
     match step {

@@ -1,7 +1,7 @@
 //! The cluster's copy of `cluster.toml`, and the changes that were made beside it.
 
 use super::{SPEC, apply, has_in_order, host, plan, running};
-use deploy_core::facts::State;
+use deploy_core::facts::{Package, State};
 use deploy_core::{Daemon, World, files};
 
 fn applied(text: &str) -> World {
@@ -21,6 +21,11 @@ fn undone(world: &World, spec: &str) -> Vec<String> {
 #[test]
 fn a_file_is_kept_when_all_else_is_done_and_comes_back_into_a_folder_without_one() {
     has_in_order(&apply(&running(), SPEC), &["run the steward", "keep a copy of the file"]);
+
+    // Parts of the file wait for the upgrade then.
+    let mut older = running();
+    host(&mut older, "b").package = Package::Other;
+    assert!(!apply(&older, SPEC).contains("keep a copy"));
 
     let mut world = applied(SPEC);
     assert!(!apply(&world, SPEC).contains("keep a copy"));
