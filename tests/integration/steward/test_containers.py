@@ -144,6 +144,8 @@ def test_a_user_that_the_new_cluster_has_made_gets_its_keys_and_topics_and_no_st
     iam.put_user_policy(UserName="app", PolicyName="read", PolicyDocument=READ_ALL)
     made = iam.create_access_key(UserName="app")["AccessKey"]
     limited = made["AccessKeyId"], made["SecretAccessKey"]
+    admin("user create --uid bob --display-name Bob --access-key FORMER --secret-key former-secret")
+    client(url, ("FORMER", "former-secret")).create_bucket(Bucket="diary")
     admin("webhook allow --network 127.0.0.1 --port 9")
     rules = admin("webhook list")
     service_client("sns", url, keys, region_name="default").create_topic(Name="new", Attributes={"push-endpoint": "http://127.0.0.1:9/"})
@@ -157,6 +159,8 @@ def test_a_user_that_the_new_cluster_has_made_gets_its_keys_and_topics_and_no_st
     admin("user create --uid bob --display-name Bob --access-key BOB --secret-key secret-of-bob")
     client(url, ("BOB", "secret-of-bob")).create_bucket(Bucket="taken")
     store.refuses("bucket:taken is NOT restored: another bucket of bob", "restore-all")
+    store.refuses("bucket:diary is NOT restored: another user has the id of its owner", "restore-all")
+    assert [bucket["Name"] for bucket in client(url, ("BOB", "secret-of-bob")).list_buckets()["Buckets"]] == ["taken"]
 
     for login in keys, new_keys, limited:
         assert client(url, login).get_object(Bucket="photos", Key="cat")["Body"].read() == b"a cat"

@@ -26,6 +26,12 @@ def make_template(admin, server, name):
     return admin.until("image", image, "active")["id"]
 
 
+def give(giver, volume, taker):
+    offer = giver.ok("POST", f"/volume/v3/{giver.project}/os-volume-transfer", {"transfer": {"volume_id": volume}})["transfer"]
+    accept = {"accept": {"auth_key": offer["auth_key"]}}
+    taker.ok("POST", f"/volume/v3/{taker.project}/os-volume-transfer/{offer['id']}/accept", accept)
+
+
 class Site:
     """A cloud with two templates of one server. It is saved as a whole, and then that server is saved again."""
 
@@ -35,6 +41,7 @@ class Site:
         cluster.up("--cloud --fake-hypervisor --fake-vcpus 16 --fake-memory 16G --empty --steward")
         admin = User.administrator(cluster.dir)
         admin.add_flavor()
+        taker = admin.new_member("taker")
 
         # A backup cuts a disk of this size into parts.
         made = admin.ok("POST", admin.paths["volume"], {"volume": {"size": 65, "name": "root"}})["volume"]
@@ -49,6 +56,9 @@ class Site:
             write(self.root, byte)
             self.templates[byte] = make_template(admin, self.server, f"template {byte}")
         write(self.root, 3)
+
+        self.given = admin.new_volume("given")
+        write(f"volumes/volume-{self.given}", 5)
 
         for pool in "disks", "iscsi":
             cluster.create_pool(pool, pgs=1)
@@ -66,7 +76,9 @@ class Site:
         await_next_second(time.time())
         write(self.root, 4)
         self.late = admin.new_volume("late")
-        self.store.backup("create", f"server:{self.server}", f"volume:{self.late}")
+        give(admin, self.given, taker)
+        write(f"volumes/volume-{self.given}", 6)
+        self.store.backup("create", f"server:{self.server}", f"volume:{self.late}", f"volume:{self.given}")
         cluster.down()
 
     def restore_flags(self):
@@ -86,6 +98,8 @@ def test_templates_newer_backups_and_exports_come_back_whatever_the_administrato
     assert restore["not_restored"] == []
     assert any(f"volume:{site.late} has the newer backup" in note for note in restore["notes"])
     assert_has(site.root, 4)
+    # The records give it to its former owner, who must not read what the next one wrote.
+    assert_has(f"volumes/volume-{site.given}", 5)
     assert loligo("iscsi export list") == site.exports
 
     admin = User.administrator(new.dir)

@@ -22,8 +22,14 @@ pub async fn replace_networks(user: &Api, settings: &mut Value) -> anyhow::Resul
         // From the range for benchmarks, which no real network has.
         let prefix = format!("198.18.{number}");
         let cidr = format!("{prefix}.0/24");
-        let subnet =
-            SubnetSpec { name: &name, network: network.clone(), cidr: &cidr, ..SubnetSpec::default() };
+        let subnet = SubnetSpec {
+            name: &name,
+            network: network.clone(),
+            cidr: &cidr,
+            // Nobody has this address. The network's own resolver would relay questions to the outside.
+            dns_nameservers: vec![format!("{prefix}.1")],
+            ..SubnetSpec::default()
+        };
         let subnet = user.create_subnet(&subnet).await?;
 
         ports.push(json!({

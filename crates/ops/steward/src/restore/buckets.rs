@@ -9,6 +9,7 @@ use backup_core::Kind;
 use s3::{DEFAULT_POOL, Session};
 use s3_store::records::{Bucket, User, bucket_name, tenant_of};
 use s3_store::{Error, Store};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 /// Metadata of a container that was restored for the sake of another's large objects: the backup's id.
@@ -210,14 +211,24 @@ impl Restorer<'_> {
         self.check_large_objects(&saved, &settings.name, &moved).await
     }
 
-    /// As it was, unless a bucket has its name. Returns it if it is restored now.
-    pub(super) async fn missing_bucket(&self, backup: &Backup) -> anyhow::Result<Option<SavedBucket>> {
+    /// As it was, unless its name or its owner's id is another's. Returns it if it is restored now.
+    pub(super) async fn missing_bucket(
+        &self,
+        backup: &Backup,
+        strangers: &BTreeSet<String>,
+    ) -> anyhow::Result<Option<SavedBucket>> {
         let saved = self.repository.saved_bucket(backup).await?;
         let former = &saved.settings.bucket;
         let present = match Session::find_store(&self.cluster.rados).await? {
             Some(store) => obstacle(&store, former).await?,
             None => None,
         };
+
+        if present.is_none() && strangers.contains(&former.owner) {
+            let reason = format!("another user has the id of its owner {}, and would get it", former.owner);
+            self.report.leave_out(&backup.item, &reason);
+            return Ok(None);
+        }
 
         let Some(present) = present else {
             self.new_bucket(&saved, former, &MovedContainers::new()).await?;

@@ -2,8 +2,10 @@
 //! the run whose records are restored.
 
 use super::{Restorer, disks};
+use crate::saved;
 use backup::{Backup, Files};
 use backup_core::{Item, Kind};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// So many newer backups that are not taken are named.
@@ -14,17 +16,47 @@ fn shape(files: &Files) -> BTreeSet<(&str, &str, &str, u64)> {
     disks(files).map(|(node, disk)| (&*disk.pool, &*disk.image, &*disk.image_id, node.size)).collect()
 }
 
-impl Restorer<'_> {
-    /// True if a newer backup can stand in for the one that goes with the records.
-    async fn fits(&self, newer: &Backup, of_run: &Backup) -> bool {
-        let (Ok(newer_files), Ok(files)) =
-            (self.repository.files(newer).await, self.repository.files(of_run).await)
-        else {
-            return false;
-        };
+/// The project of each volume. The records would give a volume that has changed hands to its former owner.
+fn volume_owners(files: &Files) -> BTreeMap<&String, &Value> {
+    let volumes = files.manifest.settings["volumes"].as_object().into_iter().flatten();
+    volumes.map(|(device, volume)| (device, &volume["os-vol-tenant-attr:tenant_id"])).collect()
+}
 
-        let is_whole = disks(&newer_files).all(|(node, _)| self.repository.check_disk(node).is_ok());
-        is_whole && shape(&newer_files) == shape(&files)
+/// The records bring their own TPM, which may not unlock a newer disk.
+fn tpm_digest(files: &Files) -> anyhow::Result<Option<String>> {
+    let machine = saved::machine(&files.manifest.settings)?;
+    Ok(machine.and_then(|machine| machine.tpm_state).map(|state| state.digest))
+}
+
+impl Restorer<'_> {
+    /// True if a newer backup can stand in for the one of the records' run. It fails unless that is whole.
+    async fn fits(&self, newer: &Backup, of_run: &Backup) -> anyhow::Result<bool> {
+        let repository = self.repository;
+        match newer.item.kind {
+            Kind::Bucket => {
+                let saved = repository.saved_bucket(newer).await?;
+                repository.check_saved_bucket(&saved).await?;
+
+                let bucket = saved.settings.bucket;
+                let former = repository.saved_bucket(of_run).await?.settings.bucket;
+                Ok(bucket.owner == former.owner && bucket.created == former.created)
+            }
+            Kind::FileSystem => {
+                repository.check_saved_folder(&repository.saved_folder(newer).await?).await?;
+                Ok(true)
+            }
+            _ => {
+                let files = repository.files(newer).await?;
+                for (node, _) in disks(&files) {
+                    repository.check_disk(node)?;
+                }
+
+                let former = repository.files(of_run).await?;
+                Ok(shape(&files) == shape(&former)
+                    && volume_owners(&files) == volume_owners(&former)
+                    && tpm_digest(&files)? == tpm_digest(&former)?)
+            }
+        }
     }
 
     /// The backup of each of these items that has one: the newest up to the time `until` that fits the
@@ -56,7 +88,7 @@ impl Restorer<'_> {
 
             if let Some(of_run) = taken {
                 for newer in later.iter().rev().filter(|backup| backup.time() <= until) {
-                    if self.fits(newer, of_run).await {
+                    if self.fits(newer, of_run).await.unwrap_or(false) {
                         taken = Some(newer);
                         break;
                     }

@@ -12,6 +12,7 @@ use s3_store::iam::Directory;
 use s3_store::records::User;
 use s3_store::registry::key;
 use s3_store::{Error, Store};
+use std::collections::BTreeSet;
 
 struct Source<'a> {
     s3: &'a SavedStore,
@@ -99,13 +100,14 @@ impl Restorer<'_> {
         Ok(())
     }
 
+    /// False if a stranger has the user's id.
     async fn missing_s3_user(
         &self,
         source: &Source<'_>,
         saved: &User,
         store: Option<&Store>,
         session: Option<&Session>,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<bool> {
         let what = format!("the S3 user {}", saved.id);
         let present = match store {
             Some(store) => store.user(&saved.id).await,
@@ -151,16 +153,19 @@ impl Restorer<'_> {
             }
             self.say_restored(Restored::new("s3_topic", &name), &format!("the topic {name}"))?;
         }
-        Ok(())
+
+        // In its own cluster, a user that has replaced all its keys is still the same.
+        Ok(is_heir || !source.is_foreign)
     }
 
-    /// Prepares the cluster for S3 if the former one had it, and adds what its users lack.
+    /// Prepares the cluster for S3 if the former one had it, and adds what its users lack. Returns the ids
+    /// that strangers have.
     pub(super) async fn missing_s3_users(
         &self,
         saved: &SavedSettings,
         is_foreign: bool,
-    ) -> anyhow::Result<()> {
-        let Some(s3) = &saved.s3 else { return Ok(()) };
+    ) -> anyhow::Result<BTreeSet<String>> {
+        let Some(s3) = &saved.s3 else { return Ok(BTreeSet::new()) };
         let master_key = saved.keys.get(&s3.master_key_name()).context("the records lack S3's master key")?;
         let source = Source { s3, master_key, is_foreign };
 
@@ -171,12 +176,16 @@ impl Restorer<'_> {
             self.say_restored(Restored::new("s3", DEFAULT_POOL), "S3, with its pools, master key and CA,")?;
         }
 
+        let mut strangers = BTreeSet::new();
         for user in &s3.users {
-            self.missing_s3_user(&source, user, store.as_ref(), session.as_ref()).await?;
+            if !self.missing_s3_user(&source, user, store.as_ref(), session.as_ref()).await? {
+                strangers.insert(user.id.clone());
+            }
         }
+
         if let Some(days) = s3.deleted_project_days().filter(|_| is_foreign) {
             self.report.note(&format!("S3 purged deleted projects after {days} days, which no restore sets"));
         }
-        Ok(())
+        Ok(strangers)
     }
 }

@@ -11,7 +11,7 @@ use backup_core::{Item, Kind};
 use futures_util::TryStreamExt;
 use levels::{Level, StorageLevel};
 use runtime::say;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use steward_core::restorable::DeployedEntries;
 use steward_core::{Check, Selector, keys};
 
@@ -97,7 +97,8 @@ impl Restorer<'_> {
 
         let s3_users = self.missing_s3_users(&saved, *cluster != self.cluster.fsid()).await;
         let lacks_s3_users = s3_users.is_err();
-        note(&"the list of S3's users", s3_users);
+        let mut strangers = BTreeSet::new();
+        note(&"the list of S3's users", s3_users.map(|ids| strangers = ids));
 
         let mut with_disks = Vec::new();
         let mut buckets = Vec::new();
@@ -113,9 +114,10 @@ impl Restorer<'_> {
             match item.kind {
                 // Its owner would be made without keys, and a repetition gives none to a user with buckets.
                 Kind::Bucket if lacks_s3_users => self.report.leave_out(&item, "it waits for S3's users"),
-                Kind::Bucket => {
-                    note(&item, self.missing_bucket(backup).await.map(|saved| buckets.extend(saved)))
-                }
+                Kind::Bucket => note(
+                    &item,
+                    self.missing_bucket(backup, &strangers).await.map(|saved| buckets.extend(saved)),
+                ),
                 Kind::FileSystem => note(&item, self.missing_file_system(backup).await),
                 _ => with_disks.push(*backup),
             }
