@@ -275,7 +275,15 @@ impl Agent {
                 continue;
             }
 
+            // An earlier agent began this resume, and has closed its stream. If it counted as done, the
+            // saved memory would be deleted.
             let domain = domains.get(uuid);
+            if server.desired.is_suspended && domain.is_some_and(|domain| domain.is_starting()) {
+                server.is_unsure = true;
+                self.resync_at = self.resync_at.min(now + WAIT);
+                continue;
+            }
+
             let reason = match domain.map_or(Some(ShutoffReason::Other), |d| d.shutoff_reason()) {
                 // Unwitnessed, that may have been a step of our own whose answer was lost.
                 Some(ShutoffReason::Destroyed) => Some(ShutoffReason::Other),

@@ -210,6 +210,13 @@ pub struct Observed {
 }
 
 impl Observed {
+    /// libvirt calls it paused while it starts QEMU, which may still fail.
+    pub fn is_starting(&self) -> bool {
+        /// `VIR_DOMAIN_PAUSED_STARTING_UP`.
+        const STARTING_UP: i32 = 11;
+        self.state == State::Paused && self.reason == STARTING_UP
+    }
+
     /// Why it does not run; `None` if it does.
     pub fn shutoff_reason(&self) -> Option<ShutoffReason> {
         match self.state {
