@@ -129,10 +129,16 @@ fn a_reader_sees_no_secret() {
         found[kind][0]["id"].as_str().unwrap().to_owned()
     };
 
-    let roles =
-        format!("/identity/v3/projects/{}/users/{}/roles", find("projects", "admin"), find("users", "admin"));
+    let users = format!("/identity/v3/projects/{}/users", find("projects", "admin"));
+    let roles = format!("{users}/{}/roles", find("users", "admin"));
     let reader = find("roles", "reader");
     let admin = find("roles", "admin");
+
+    // The last administrator cannot give up its role.
+    let next = json!({"user": {"name": "next", "password": "a password"}});
+    let next = id_of(&w.ok(Post, "/identity/v3/users", next));
+    w.ok(Put, &format!("{users}/{next}/roles/{admin}"), Value::Null);
+
     w.ok(Put, &format!("{roles}/{reader}"), Value::Null);
     w.ok(Delete, &format!("{roles}/{admin}"), Value::Null);
 
