@@ -85,7 +85,8 @@ def test_a_stock_osd_is_told_why_it_cannot_join_and_outlasts_a_wipe(own_cluster,
 
     osd_uuid = str(uuid.uuid4())
     assert cluster.ceph("osd new", osd_uuid).strip() == "1"
-    cluster.ceph("auth get-or-create osd.1", "mon", "allow profile osd", "mgr", "allow profile osd", "osd", "allow *", "-o", "keyring")
+    caps = ["mon", "allow profile osd", "mgr", "allow profile osd", "osd", "allow *"]
+    cluster.ceph("auth get-or-create osd.1", *caps, "-o", "keyring")
     (tmp_path / "osd").mkdir()
     flags = ["-i", "1", "--keyring", tmp_path / "keyring", "--osd-data", tmp_path / "osd", "--osd-objectstore", "memstore"]
     flags += ["--pid-file", tmp_path / "osd.pid"]
