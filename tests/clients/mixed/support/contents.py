@@ -122,6 +122,10 @@ def show_cloud(cloud: Cloud) -> dict[str, Any]:
         "/compute/v2.1/flavors/detail",
     ]:
         shown[path] = cloud.ok("GET", path)
+
+    # An upgrade from 0.5 gives the steward a user of its own.
+    users = shown["/identity/v3/users"]
+    users["users"] = [user for user in users["users"] if user["name"] != "loligo-steward"]
     return {**shown, "file": digest(cloud.ok("GET", f"{cloud.paths['image']}/{shown['image'][0]['id']}/file"))}
 
 
