@@ -321,6 +321,9 @@ impl World {
                 MemberEvent::Effect(member, _, CloudEffect::Work(number, Work::Check { .. })) => {
                     self.members.event(member, CloudEvent::Done(number, WorkResult::Check(true)));
                 }
+                MemberEvent::Effect(member, _, CloudEffect::Work(number, Work::Hash { .. })) => {
+                    self.members.event(member, CloudEvent::Done(number, WorkResult::Hash("x".into())));
+                }
                 MemberEvent::Effect(member, _, CloudEffect::Work(number, Work::Tls(work))) => {
                     let done = cloud_core::fuzz::tls_without_keys(&work);
                     self.members.event(member, CloudEvent::Done(number, done));
