@@ -192,8 +192,8 @@ pub fn allocate(
 ) -> Result<Vec<Fixed>, Fault> {
     let fits = |s: &&Subnet| s.service_types.is_empty() || s.service_types.iter().any(|t| t == to.owner);
     let mut subnets: Vec<&Subnet> = all.subnets.by(SubnetsBy::Network(to.network)).filter(fits).collect();
-    // A network fills its oldest subnet first.
-    subnets.sort_by_key(|s| s.meta.created);
+    // A network fills its oldest subnet first. Among those of one second, the random ids must not decide.
+    subnets.sort_by_key(|s| (s.meta.created, s.cidr));
 
     let is_router = to.owner.starts_with("network:router");
     let mut ips: Vec<Fixed> = Vec::new();
