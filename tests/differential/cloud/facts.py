@@ -1,5 +1,6 @@
 """Turns the body of an answer into facts that two clouds can share."""
 
+import ast
 import hmac
 import json
 import re
@@ -52,7 +53,7 @@ def of_body(body: Any, names: Names, is_ordered: bool) -> dict[str, str]:
         if OPAQUE.fullmatch(key) or is_of_agents or (key == "id" and isinstance(value, int)):
             yield path, "<opaque>"
         elif key == "block_device_mapping" and isinstance(value, str):
-            yield from leaves(json.loads(value), path, key)
+            yield from leaves(parse_mappings(value), path, key)
         elif key.endswith("links"):
             yield path, links(value)
         elif isinstance(value, dict) and value:
@@ -89,6 +90,14 @@ def of_body(body: Any, names: Names, is_ordered: bool) -> dict[str, str]:
         return name if REFERENCE.fullmatch(name) else ""
 
     return {} if body is None else dict(leaves(body, "", ""))
+
+
+def parse_mappings(text: str) -> Any:
+    """A copy of an image's properties at stock can have them as Python prints them."""
+    try:
+        return json.loads(text)
+    except json.JSONDecodeError:
+        return ast.literal_eval(text)
 
 
 def error_text(body: Any) -> str:

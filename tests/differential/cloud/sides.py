@@ -210,7 +210,7 @@ class Loligo(Cloud):
     # The lists that can have such things, once a sequence has had one of these operations.
     LISTS = {
         ("compute", "servers"): "/servers|volumes_boot",
-        ("volume", "volumes"): "volume",
+        ("volume", "volumes"): "volume|POST /servers$",
         ("volume", "snapshots"): "snapshot|createImage",
         ("volume", "backups"): "/backups",
         ("volume", "groups"): "/groups",
@@ -259,20 +259,29 @@ class Loligo(Cloud):
         self.lists |= {path for path, cause in self.LISTS.items() if re.search(cause, call.operation)}
         wait_for(f"the end of {call.operation}", lambda: self.busy(service == "compute"), [])
 
-    def busy(self, is_of_compute: bool) -> list[str]:
+    def things(self) -> list[dict[str, Any]]:
         things = []
-        for service, kind in self.lists:
+        for service, kind in sorted(self.lists):
             path = "/images?visibility=all&limit=1000" if service == "image" else f"/{kind}/detail?all_tenants=1"
             # An image is `uploading` until somebody imports it.
             things += [
                 thing for thing in self.ask(service, "GET", path)[kind] if (kind, thing["status"]) != ("images", "uploading")
             ]
+        return things
 
+    def busy(self, is_of_compute: bool) -> list[str]:
+        things = self.things()
         busy = [thing for thing in things if thing["status"] in self.PASSING or thing.get("OS-EXT-STS:task_state")]
         held = [thing for thing in things if thing["status"] in ("attaching", "detaching")]
         if is_of_compute:
             # A client that has begun to attach a volume by itself must also go on by itself.
             busy += [volume for volume in held if volume["id"] not in self.held]
-        if not busy:
-            self.held = {volume["id"] for volume in held}
-        return [f"{thing['name']} is {thing.get('OS-EXT-STS:task_state') or thing['status']}" for thing in busy]
+        if busy:
+            return [f"{thing['name']} is {thing.get('OS-EXT-STS:task_state') or thing['status']}" for thing in busy]
+
+        # Work can pass from one list to another between their requests, as from a server to its volume.
+        if len(self.lists) > 1 and self.things() != things:
+            return ["the lists have changed while they were read"]
+
+        self.held = {volume["id"] for volume in held}
+        return []
