@@ -4,6 +4,10 @@
 |---|---|
 | `ours=TEXT`, `zed=TEXT` | the message of the side that has refused the call |
 | `after=OPERATION` | an earlier success that has changed something which the call uses |
+| `history=OPERATION;OPERATION;` | all of those, in their order |
+
+Some calls are answered alike, but leave different states. An entry with `fact = "later state"` names such a call by its
+outcomes and traits. What the call changes is then no longer compared, as if only one side had accepted it.
 """
 
 import re
@@ -14,9 +18,11 @@ from differential.cloud.facts import ERROR
 from differential.engine.calls import WORLD, Answer, Call, Transcript
 from differential.engine.campaign import Campaign
 from differential.engine.judge import Difference, Verdict, judge
+from differential.engine.known import Known, explain
 from differential.engine.recorded import Recording
 
 ORACLE = "zed"
+LATER_STATE = "later state"
 OVER_QUOTA = re.compile(r"quota|limit ?exceeded|maximum number", re.IGNORECASE)
 
 
@@ -25,9 +31,26 @@ class CloudCampaign(Campaign):
         theirs = recording.oracles[ORACLE]
         calls = [with_errors(call, *answers) for call, *answers in zip(recording.calls, ours, theirs, strict=True)]
 
-        verdict = judge(calls, without_errors(ours), {ORACLE: without_errors(theirs)})
+        unseen = unseen_differences(self.known, calls, ours, theirs)
+        verdict = judge(calls, without_errors(ours), {ORACLE: without_errors(theirs)}, parting=unseen.keys())
         verdict.differences = [with_history(difference, calls, theirs) for difference in verdict.differences]
+        verdict.differences += [unseen[index] for index in verdict.compared if index in unseen]
         return verdict
+
+
+def unseen_differences(
+    known: Sequence[Known], calls: Sequence[Call], ours: Transcript, theirs: Transcript
+) -> dict[int, Difference]:
+    """By their places: the calls of which the list says that they leave different states."""
+    entries = [entry for entry in known if entry.fact == LATER_STATE]
+    found = {}
+    for index, (call, our_answer, their_answer) in enumerate(zip(calls, ours, theirs, strict=True)):
+        if our_answer and their_answer and any(re.fullmatch(entry.operation, call.operation) for entry in entries):
+            difference = Difference(index, call, LATER_STATE, our_answer.outcome, {ORACLE: their_answer.outcome})
+            difference = with_history(difference, calls, theirs)
+            if explain(entries, difference):
+                found[index] = difference
+    return found
 
 
 def without_errors(transcript: Transcript) -> Transcript:
@@ -45,5 +68,6 @@ def with_errors(call: Call, ours: Answer | None, theirs: Answer | None) -> Call:
 def with_history(difference: Difference, calls: Sequence[Call], theirs: Transcript) -> Difference:
     call = difference.call
     earlier = [before for before, answer in zip(calls[: difference.index], theirs, strict=False) if answer and answer.is_success]
-    history = {f"after={before.operation}" for before in earlier if any(scope.startswith(call.uses) for scope in before.changes)}
-    return replace(difference, call=replace(call, traits=(*call.traits, *sorted(history))))
+    history = [before.operation for before in earlier if any(scope.startswith(call.uses) for scope in before.changes)]
+    traits = [*sorted({f"after={operation}" for operation in history}), f"history={''.join(f'{step};' for step in history)}"]
+    return replace(difference, call=replace(call, traits=(*call.traits, *traits)))

@@ -7,7 +7,7 @@ Rights are judged more strictly: if one oracle denies a call, our answer must be
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from differential.engine.calls import REFERENCE, Answer, Call, Transcript
@@ -66,7 +66,9 @@ def judge(
     oracles: Mapping[str, Transcript],
     is_harmless_extra: IsHarmlessExtra | None = None,
     is_denial: IsDenial | None = None,
+    parting: Collection[int] = (),
 ) -> Verdict:
+    """`parting` has the places of calls that are known to leave another state, whatever they answer."""
     verdict = Verdict()
     # The scopes in which each oracle's state is no longer ours.
     parted: dict[str, set[str]] = {oracle: set() for oracle in oracles}
@@ -86,7 +88,7 @@ def judge(
                 is_conclusive = False
 
             has_changed = theirs is not None and theirs.is_success
-            if has_changed != answer.is_success or (has_changed and not is_in_step):
+            if has_changed != answer.is_success or (has_changed and not is_in_step) or index in parting:
                 parted[oracle].update(call.changes)
             elif has_changed and call.overwrites:
                 parted[oracle] = {scope for scope in parted[oracle] if not scope.startswith(call.changes)}
