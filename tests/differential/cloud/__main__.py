@@ -1,7 +1,7 @@
 """Starts Zed and loligo, compares the sequences of LOLIGO_SEEDS, and shrinks each difference that is not listed.
 
 LOLIGO_ZED names a folder that keeps Zed's databases, and its answers to each seed, for the next run. With
-LOLIGO_RECORD=1 the shrunk sequences join the recorded ones, and so does one for each entry of the list that has none.
+LOLIGO_RECORD=1 the shrunk sequences join `recorded_long.jsonl`, and so does one for each entry of the list that has none.
 """
 
 import os
@@ -23,12 +23,12 @@ SHRUNK_MAX = 5
 
 
 def record(campaign: Campaign, ours: Loligo, shrunk: list[recorded.Recording]) -> None:
-    recordings = recorded.load(tester.RECORDED)
+    recordings = recorded.load(tester.RECORDED_LONG)
     replay = tester.campaign(ours)
-    for recording in recordings:
+    for recording in recorded.load(tester.RECORDED) + recordings:
         replay.check(recording)
 
-    # CI pays for each sequence, so one shows as many entries as it can.
+    # Each sequence costs a restart, so one shows as many entries as it can.
     wanted = [campaign.listed[entry] for entry in replay.stale() if entry in campaign.listed]
     while wanted:
         titles = Counter(title for findings in wanted for title in {finding.recording.title for finding in findings})
@@ -37,7 +37,7 @@ def record(campaign: Campaign, ours: Loligo, shrunk: list[recorded.Recording]) -
         recordings.append(tester.cut(campaign, [finding for finding in firsts if finding]))
         wanted = [findings for findings, first in zip(wanted, firsts, strict=True) if not first]
 
-    recorded.save(tester.RECORDED, recordings + shrunk)
+    recorded.save(tester.RECORDED_LONG, recordings + shrunk)
 
 
 def compare(ours: Loligo, stock: Stock) -> int:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from differential.cloud.decks import OPERATIONS, theme_of
 from differential.cloud.draw import Draw, simpler
+from differential.cloud.side_effects import with_side_effects
 from differential.cloud.sides import PREFIXES, ROOT, Cloud, Loligo
 from differential.cloud.verdicts import ORACLE, CloudCampaign
 from differential.engine import known, recorded
@@ -20,6 +21,8 @@ from differential.engine.sides import play, play_call
 
 KNOWN = known.load(Path(__file__).with_name("known.toml"))
 RECORDED = Path(__file__).with_name("recorded.jsonl")
+# What does not fit into CI's time.
+RECORDED_LONG = Path(__file__).with_name("recorded_long.jsonl")
 
 # Routes that only loligo has, that answer 501 there, or that Zed lacks.
 NOT_SHARED = re.compile(
@@ -73,12 +76,13 @@ def cached(folder: Path, stock: Cloud, seed: int) -> Recording:
 
 def needed(calls: Sequence[Call], places: Collection[int]) -> list[Call]:
     """The calls at these places, and the earlier ones that make or change what they use, directly or not."""
+    changes = [call.changes for call in with_side_effects(calls)]
     kept: list[Call] = []
     for place in range(max(places), -1, -1):
         call = calls[place]
         uses = tuple(scope for later in kept for scope in later.uses)
         named = {name for later in kept for name in REFERENCE.findall(str(later.arguments))}
-        if place in places or any(change.startswith(uses) for change in call.changes) or f"{call.result}.id" in named:
+        if place in places or any(change.startswith(uses) for change in changes[place]) or f"{call.result}.id" in named:
             kept.insert(0, call)
     return kept
 

@@ -15,9 +15,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from differential.cloud.facts import ERROR
+from differential.cloud.side_effects import with_side_effects
 from differential.engine.calls import WORLD, Answer, Call, Transcript
 from differential.engine.campaign import Campaign
-from differential.engine.judge import Difference, Verdict, judge
+from differential.engine.judge import ABSENT, OUTCOME, Difference, Verdict, judge
 from differential.engine.known import Known, explain
 from differential.engine.recorded import Recording
 
@@ -29,7 +30,8 @@ OVER_QUOTA = re.compile(r"quota|limit ?exceeded|maximum number", re.IGNORECASE)
 class CloudCampaign(Campaign):
     def verdict(self, recording: Recording, ours: Transcript) -> Verdict:
         theirs = recording.oracles[ORACLE]
-        calls = [with_errors(call, *answers) for call, *answers in zip(recording.calls, ours, theirs, strict=True)]
+        calls = with_side_effects(recording.calls)
+        calls = [with_errors(call, *answers) for call, *answers in zip(calls, ours, theirs, strict=True)]
 
         unseen = unseen_differences(self.known, calls, ours, theirs)
         verdict = judge(calls, without_errors(ours), {ORACLE: without_errors(theirs)}, parting=unseen.keys())
@@ -51,6 +53,27 @@ def unseen_differences(
             if explain(entries, difference):
                 found[index] = difference
     return found
+
+
+def may_show(recording: Recording, entry: Known) -> bool:
+    """Whether a call and Zed's answer fit the entry. Only a replay tells whether our answer does, too."""
+    theirs = recording.oracles[ORACLE]
+    calls = with_side_effects(recording.calls)
+    traits = tuple(trait for trait in entry.traits if "ours=" not in trait)
+    zeds_half = replace(entry, ours=".*", outcome=".*", traits=traits)
+
+    for index, (call, answer) in enumerate(zip(calls, theirs, strict=True)):
+        if answer is None or not re.fullmatch(entry.operation, call.operation):
+            continue
+
+        call = with_history(Difference(index, with_errors(call, None, answer), "", "", {}), calls, theirs).call
+        # The name of a fact that Zed lacks is known only from our answer.
+        if replace(zeds_half, fact="").covers(Difference(index, call, "", "", {ORACLE: ABSENT})) and entry.fact != OUTCOME:
+            return True
+        facts = {OUTCOME: answer.outcome, LATER_STATE: answer.outcome, **answer.facts}
+        if any(zeds_half.covers(Difference(index, call, fact, "", {ORACLE: value})) for fact, value in facts.items()):
+            return True
+    return False
 
 
 def without_errors(transcript: Transcript) -> Transcript:

@@ -6,8 +6,10 @@ from differential.cloud import tester
 from differential.cloud.decks import OPERATIONS
 from differential.cloud.draw import called
 from differential.cloud.sides import Loligo
+from differential.cloud.verdicts import ORACLE, may_show
 from differential.engine import known, recorded
-from harness.built import ROOT
+from differential.engine.calls import Answer, Call
+from harness.built import IS_LONG, ROOT
 
 
 @pytest.fixture(scope="module")
@@ -16,13 +18,36 @@ def ours(module_cluster):
 
 
 def test_the_recorded_sequences_differ_only_as_listed_and_show_each_entry(ours):
+    long = recorded.load(tester.RECORDED_LONG)
     campaign = tester.campaign(ours)
-    for recording in recorded.load(tester.RECORDED):
+    for recording in recorded.load(tester.RECORDED) + (long if IS_LONG else []):
         campaign.check(recording)
 
     if campaign.unlisted:
         pytest.fail(campaign.faults())
-    assert not campaign.stale(), "these entries no longer differ, or have no recording"
+
+    stale = campaign.stale()
+    if not IS_LONG:
+        stale = [entry for entry in stale if not any(may_show(recording, entry) for recording in long)]
+    assert not stale, "these entries no longer differ, or have no recording"
+
+
+@pytest.mark.parametrize(("server", "compared"), [({}, [0, 2, 3, 4]), ({"block_device_mapping_v2": []}, [0, 3, 4])])
+def test_a_server_of_only_one_side_hides_only_the_lists_that_have_its_things(server, compared):
+    own = ("compute/server1/",)
+    calls = [
+        Call("compute POST /servers", "member_a", {"body": {"server": server}}, "server1", uses=own, changes=own),
+        Call("network GET /ports", "admin", uses=("network/",)),
+        Call("volume GET /volumes", "admin", uses=("volume/",)),
+        Call("volume GET /volumes/{volume}", "admin", uses=("volume/volume2/",)),
+        Call("image GET /images", "admin", uses=("image/",)),
+    ]
+    reads = [Answer("200")] * 4
+    recording = recorded.Recording("", calls, {ORACLE: [Answer("400"), *reads]})
+
+    verdict = tester.campaign(None).verdict(recording, [Answer("202"), *reads])
+    assert verdict.compared == compared
+    assert [difference.index for difference in verdict.differences] == [0]
 
 
 def test_each_route_that_both_have_is_drawn(ours):

@@ -56,6 +56,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/network_features", "host cloud", 40, 0.3),
     ("cloud/network_guest", "cloud host", 120, 1.0),
     ("cloud/other_services", "cloud fs mon", 500, 1.2),
+    ("cloud/recorded_answers", "cloud host", 240, 0.7),
     ("cloud/restarts", "host cloud ops", 300, 1.0),
     ("cloud/restore", "cloud host", 25, 0.4),
     ("cloud/secrets", "cloud host ops", 25, 1.0),
