@@ -173,6 +173,7 @@ pub fn reserve(
 
     let requested = volume::VolumeSpec {
         name: Some(request.name.clone()),
+        description: Some(String::new()),
         size: request.gib,
         volume_type: request.volume_type.clone(),
         image,

@@ -17,8 +17,8 @@ use crate::hosts::hypervisors;
 use crate::hosts::scheduler::{RequestSpec, select_host};
 use crate::migration::{evacuate, moves};
 use crate::other_services::{self, ImageInfo};
-use crate::servers::create;
 use crate::servers::view::{self, View};
+use crate::servers::{create, history};
 use crate::snapshots::{self, snapshot_disks};
 use crate::{hardware, policy as rule};
 use cloud_api::compute::actions::{
@@ -97,7 +97,7 @@ const ACTIONS: &[Action] = &[
     action!("shelve", rule::SHELVE_SHELVE, Refused, shelve),
     action!("shelveOffload", rule::SHELVE_SHELVE_OFFLOAD, Refused, offload),
     action!("unshelve", rule::SHELVE_UNSHELVE, Refused, unshelve),
-    action!("createImage", rule::SERVERS_CREATE_IMAGE, Refused, snapshots::create_image),
+    action!("createImage", rule::SERVERS_CREATE_IMAGE, Allowed, snapshots::create_image),
     action!("createBackup", rule::CREATE_BACKUP, Allowed, snapshots::create_backup),
     action!("changePassword", rule::ADMIN_PASSWORD, Refused, password::change),
     action!("trigger_crash_dump", rule::SERVERS_TRIGGER_CRASH_DUMP, Refused, diagnostics::crash_dump where 17..),
@@ -296,13 +296,16 @@ fn remove_group(
 
 fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Lock) -> Result<Accepted, Halt> {
     let is_admin = ctx.caller().is_admin();
-    if s.locked_by_admin && !is_admin {
+    let reason = args.locked_reason.or_else(|| s.locked_reason.clone());
+    if s.locked && !is_admin && (s.locked_by_admin || reason == s.locked_reason) {
         return Ok(Accepted::EMPTY);
     }
 
-    (s.locked, s.locked_by_admin) = (true, is_admin);
-    s.locked_reason = args.locked_reason;
+    s.locked = true;
+    s.locked_by_admin = is_admin;
+    s.locked_reason = reason;
     s.updated = Timestamp::from(ctx.now);
+    history::note(ctx, state, &s, "lock");
     state.compute.save(s);
     Ok(Accepted::EMPTY)
 }
@@ -312,8 +315,11 @@ fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Re
         rule::UNLOCK_OVERRIDE.check(ctx)?;
     }
 
+    s.locked = false;
     s.locked_by_admin = false;
-    (s.locked, s.locked_reason, s.updated) = (false, None, Timestamp::from(ctx.now));
+    s.locked_reason = None;
+    s.updated = Timestamp::from(ctx.now);
+    history::note(ctx, state, &s, "unlock");
     state.compute.save(s);
     Ok(Accepted::EMPTY)
 }

@@ -45,6 +45,8 @@ pub fn reset_state(
         cleanup = unfinished_work(state, &mut s, &task);
     }
 
+    history::note(ctx, state, &s, "resetState");
+
     // Nobody can confirm or revert a resize from here on.
     migrations::conclude(state, &s.id, now, true);
     cleanup.extend(resize::commit(&mut s));

@@ -153,7 +153,6 @@ pub fn crash_dump(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -
     state.check_level(CloudLevel::V2, "a crash dump")?;
     common::query_host(ctx, s.host.as_deref().unwrap_or_default(), &s.id, QuestionKind::CrashDump)?;
 
-    let action = history::begin(ctx, state, &s, ACTION);
-    history::end(state, &action, ctx.now.into(), None);
+    history::note(ctx, state, &s, ACTION);
     Ok(Accepted::EMPTY)
 }

@@ -66,8 +66,7 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State, s: Server, args: ChangePassword)
         store(state, &s, None);
     }
 
-    let action = history::begin(ctx, state, &s, ACTION);
-    history::end(state, &action, ctx.now.into(), None);
+    history::note(ctx, state, &s, ACTION);
     Ok(Accepted::EMPTY)
 }
 

@@ -118,8 +118,7 @@ pub fn attach(
     hardware::check_hot_plug(&s, &disk)?;
 
     let attachment = view(ctx, &s, &disk, true).ok_or_else(|| missing(&id))?;
-    let action = history::begin(ctx, state, &s, "attach_volume");
-    history::end(state, &action, Timestamp::from(ctx.now), None);
+    history::note(ctx, state, &s, "attach_volume");
 
     // A shelved server has no host that could say so.
     if s.host.is_none() {
@@ -138,7 +137,6 @@ pub fn attach(
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.to_change(ctx, rule::VOLUMES_ATTACHMENTS_UPDATE)?;
     let id = ctx.param("volume_id");
-    check_lock(ctx, &s)?;
 
     let body = input::body(ctx.request, "volumeAttachment")?;
     let f = Fields(&body);
@@ -146,6 +144,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let is_swap = new != id || !ctx.is_from(85);
     if is_swap {
         rule::VOLUMES_ATTACHMENTS_SWAP.check(ctx)?;
+        check_lock(ctx, &s)?;
     }
 
     if ctx.is_from(85) {
@@ -200,24 +199,22 @@ fn swap(ctx: &Ctx<'_>, state: &mut State, s: &Server, old: &str, new: &str) -> R
 pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let mut s = find(ctx, state)?.to_change(ctx, rule::VOLUMES_ATTACHMENTS_DELETE)?;
     let id = ctx.param("volume_id");
-    check_lock(ctx, &s)?;
-
     let Some(at) = s.disks.iter().position(|d| d.volume() == Some(id)) else {
         return Err(missing(id).into());
     };
-
-    check(&s, "detach_volume", VOLUME_LIVES)?;
     if at == 0 {
-        return Err(Fault::forbidden("Cannot detach a root device volume").into());
+        return Err(Fault::bad_request("Cannot detach a root device volume").into());
     }
+
+    check_lock(ctx, &s)?;
+    check(&s, "detach_volume", VOLUME_LIVES)?;
     if matches!(s.disks[at].plug, Plug::Leaving(_)) {
         return Ok(Accepted::EMPTY);
     }
 
     other_services::check_not_moving(state, id)?;
     hardware::check_hot_plug(&s, &s.disks[at])?;
-    let action = history::begin(ctx, state, &s, "detach_volume");
-    history::end(state, &action, Timestamp::from(ctx.now), None);
+    history::note(ctx, state, &s, "detach_volume");
     s.desired.number += 1;
     s.disks[at].plug = Plug::Leaving(s.desired.number);
     other_services::leaves(state, Timestamp::from(ctx.now), &s.disks[at]);
@@ -317,8 +314,7 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     check_wires(state, &s, &nic)?;
 
     let shown = interface_json(ctx, state, &s, &nic);
-    let action = history::begin(ctx, state, &s, "attach_interface");
-    history::end(state, &action, Timestamp::from(ctx.now), None);
+    history::note(ctx, state, &s, "attach_interface");
     s.nics.push(nic);
     other_services::bind(state, Timestamp::from(ctx.now), &s);
     s.desired.number += 1;
@@ -338,8 +334,7 @@ pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
 
     if !matches!(s.nics[at].plug, Plug::Leaving(_)) {
-        let action = history::begin(ctx, state, &s, "detach_interface");
-        history::end(state, &action, Timestamp::from(ctx.now), None);
+        history::note(ctx, state, &s, "detach_interface");
         s.desired.number += 1;
         s.nics[at].plug = Plug::Leaving(s.desired.number);
         state.compute.save(s);

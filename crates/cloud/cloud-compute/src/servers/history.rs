@@ -25,7 +25,13 @@ pub fn begin(ctx: &Ctx<'_>, state: &mut State, s: &Server, action: &str) -> Stri
     record(state, s, action, request, initiator, Timestamp::from(ctx.now))
 }
 
-/// The same without a request. `initiator` is a user and a project.
+/// Something that ends within its request.
+pub fn note(ctx: &Ctx<'_>, state: &mut State, s: &Server, action: &str) {
+    let key = begin(ctx, state, s, action);
+    end(state, &key, Timestamp::from(ctx.now), None);
+}
+
+/// As [`begin`], without a request. `initiator` is a user and a project.
 pub fn record(
     state: &mut State,
     s: &Server,

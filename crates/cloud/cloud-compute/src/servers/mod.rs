@@ -145,12 +145,21 @@ fn change_metadata(
     change: impl FnOnce(&mut BTreeMap<String, String>),
 ) -> Result<BTreeMap<String, String>, Fault> {
     let mut s = find(ctx, state)?.to_change(ctx, rule::SERVER_METADATA_UPDATE)?;
+    common::check_lock(ctx, &s)?;
     if s.is_going() {
         return Err(Fault::conflict(format!("Instance {} is being deleted.", s.id)));
     }
 
+    let old = s.metadata.clone();
     change(&mut s.metadata);
-    create::check_metadata(ctx, state, &s.metadata)?;
+
+    // A server that is over a lowered quota must be able to lose items one by one.
+    let keeps = |(key, value): (&String, &String)| old.get(key) == Some(value);
+    let is_removal = s.metadata.len() < old.len() && s.metadata.iter().all(keeps);
+    if !is_removal {
+        create::check_metadata(ctx, state, &s.metadata)?;
+    }
+
     let metadata = s.metadata.clone();
     state.compute.save(Server { updated: Timestamp::from(ctx.now), ..s });
     Ok(metadata)

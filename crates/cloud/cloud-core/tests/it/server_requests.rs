@@ -92,3 +92,27 @@ fn a_shelved_server_does_not_wait_for_checksums() {
         assert_eq!(download.header("content-md5").is_some(), has_checksums);
     }
 }
+
+#[test]
+fn a_lock_guards_metadata_and_is_in_the_history() {
+    const SERVER: &str = "/compute/v2.1/servers/$servers";
+    let scene = &mut Scene::default();
+    let action = format!("POST@94 {SERVER}/action");
+    let set_metadata = format!("POST {SERVER}/metadata");
+    let metadata = json!({"metadata": {"colour": "red"}});
+
+    call(scene, "member", &action, json!({"lock": {"locked_reason": "audit"}}), 202);
+    call(scene, "member", &action, json!({"lock": null}), 202);
+    assert_eq!(get(scene, SERVER)["server"]["locked_reason"], "audit");
+    call(scene, "member", &set_metadata, metadata.clone(), 409);
+    call(scene, "admin", &set_metadata, metadata.clone(), 200);
+
+    call(scene, "member", &action, json!({"unlock": null}), 202);
+    call(scene, "member", &set_metadata, metadata, 200);
+
+    let history = get(scene, &format!("{SERVER}/os-instance-actions"));
+    let actions = history["instanceActions"].as_array().unwrap();
+    for name in ["lock", "unlock"] {
+        assert_eq!(actions.iter().filter(|row| row["action"] == name).count(), 1, "{name}");
+    }
+}
