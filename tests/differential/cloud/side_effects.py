@@ -8,7 +8,8 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from differential.engine.calls import REFERENCE, Call
+from differential.cloud import scopes
+from differential.engine.calls import Call
 
 BOOT = r"POST /(servers|os-volumes_boot)( .*)?"
 ACTION = r"POST /servers/\{server\}/action "
@@ -35,7 +36,7 @@ def with_side_effects(calls: Sequence[Call]) -> list[Call]:
 
     widened = []
     for call in calls:
-        named = {reference.partition(".")[0] for reference in REFERENCE.findall(str(call.arguments))}
+        named = scopes.named(call)
         has_own_volumes = "block_device_mapping" in str(call.arguments) or not named.isdisjoint(on_volumes)
         if has_own_volumes and call.result.startswith(("server", "image")):
             on_volumes.add(call.result)

@@ -26,6 +26,8 @@ VERSIONS = {"compute": "2.93", "volume": "3.70", "placement": "1.36"}
 PREFIXES = {"identity": "/v3", "image": "/v2", "network": "/v2.0", "compute": "/v2.1", "volume": "/v3/{}", "placement": ""}
 # A path that starts so is not below the prefix.
 ROOT = "/^"
+# Nova's `power_state` of a stopped guest, which a suspended one has here, too.
+SHUT_DOWN = 4
 
 
 @dataclass
@@ -231,6 +233,7 @@ class Loligo(Cloud):
         # Stock has this project for its services, and inherited roles reach it.
         self.ask("identity", "POST", "/projects", {"project": {"name": "service"}})
         self.held: set[str] = set()
+        self.suspended: set[str] = set()
         self.lists: set[tuple[str, str]] = set()
 
         cluster.kill(*self.DAEMONS)
@@ -245,6 +248,7 @@ class Loligo(Cloud):
             shutil.copytree(self.cluster.dir / "kept" / folder, self.cluster.dir / folder)
         self.cluster.up()
         self.held = set()
+        self.suspended = set()
         self.lists = set()
 
     def settle(self, call: Call) -> None:
@@ -252,9 +256,20 @@ class Loligo(Cloud):
         if method == "GET" or service not in ("volume", "compute", "image"):
             return
 
-        if method == "DELETE" and "/os-interface/" in call.operation:
+        if (
+            method == "DELETE"
+            and "/os-interface/" in call.operation
+            and call.arguments["path"].split("/")[2] not in self.suspended
+        ):
             ask = functools.partial(self.request, self.sessions["admin"], service, "GET", call.arguments["path"])
             wait_for("the host to give up the port", lambda: ask().status, 404)
+
+        if call.operation.endswith(" confirmResize"):
+            # It has no `task_state`.
+            server = call.arguments["path"].removesuffix("/action")
+            wait_for(
+                "the end of the resize", lambda: self.ask(service, "GET", server)["server"]["status"] == "VERIFY_RESIZE", False
+            )
 
         self.lists |= {path for path, cause in self.LISTS.items() if re.search(cause, call.operation)}
         wait_for(f"the end of {call.operation}", lambda: self.busy(service == "compute"), [])
@@ -269,13 +284,27 @@ class Loligo(Cloud):
             ]
         return things
 
+    def volumes_of_suspended(self, things: list[dict[str, Any]]) -> set[str]:
+        """Such a guest takes or gives up a device only when it runs again, also if its state was reset."""
+        volumes = set()
+        for server in (thing for thing in things if "OS-EXT-STS:power_state" in thing):
+            if server["status"] == "SUSPENDED":
+                self.suspended.add(server["id"])
+            elif server["OS-EXT-STS:power_state"] != SHUT_DOWN:
+                self.suspended.discard(server["id"])
+
+            if server["id"] in self.suspended:
+                volumes |= {volume["id"] for volume in server["os-extended-volumes:volumes_attached"]}
+        return volumes
+
     def busy(self, is_of_compute: bool) -> list[str]:
         things = self.things()
         busy = [thing for thing in things if thing["status"] in self.PASSING or thing.get("OS-EXT-STS:task_state")]
         held = [thing for thing in things if thing["status"] in ("attaching", "detaching")]
         if is_of_compute:
             # A client that has begun to attach a volume by itself must also go on by itself.
-            busy += [volume for volume in held if volume["id"] not in self.held]
+            waiting = self.held | self.volumes_of_suspended(things)
+            busy += [volume for volume in held if volume["id"] not in waiting]
         if busy:
             return [f"{thing['name']} is {thing.get('OS-EXT-STS:task_state') or thing['status']}" for thing in busy]
 

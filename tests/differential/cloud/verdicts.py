@@ -5,20 +5,25 @@
 | `ours=TEXT`, `zed=TEXT` | the message of the side that has refused the call |
 | `after=OPERATION` | an earlier success that has changed something which the call uses |
 | `history=OPERATION;OPERATION;` | all of those, in their order |
+| `earlier=TRAIT` | a trait of one of those |
 
 Some calls are answered alike, but leave different states. An entry with `fact = "later state"` names such a call by its
 outcomes and traits. What the call changes is then no longer compared, as if only one side had accepted it.
+
+Other calls succeed at only one side, but change nothing there. Their entries say `is_without_effect`, and later calls
+are still compared.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from differential.cloud import scopes
 from differential.cloud.facts import ERROR
 from differential.cloud.side_effects import with_side_effects
 from differential.engine.calls import WORLD, Answer, Call, Transcript
 from differential.engine.campaign import Campaign
-from differential.engine.judge import ABSENT, OUTCOME, Difference, Verdict, judge
+from differential.engine.judge import ABSENT, OUTCOME, Difference, Verdict, judge, overlap
 from differential.engine.known import Known, explain
 from differential.engine.recorded import Recording
 
@@ -30,14 +35,31 @@ OVER_QUOTA = re.compile(r"quota|limit ?exceeded|maximum number", re.IGNORECASE)
 class CloudCampaign(Campaign):
     def verdict(self, recording: Recording, ours: Transcript) -> Verdict:
         theirs = recording.oracles[ORACLE]
-        calls = with_side_effects(recording.calls)
+        calls = scoped(recording)
         calls = [with_errors(call, *answers) for call, *answers in zip(calls, ours, theirs, strict=True)]
 
         unseen = unseen_differences(self.known, calls, ours, theirs)
-        verdict = judge(calls, without_errors(ours), {ORACLE: without_errors(theirs)}, parting=unseen.keys())
+        judged = list(calls)
+        for difference in [*one_sided(calls, ours, theirs), *unseen.values()]:
+            entry = explain(self.known, difference)
+            if entry and entry.is_without_effect:
+                judged[difference.index] = scopes.without_effect(calls[difference.index])
+
+        verdict = judge(judged, without_errors(ours), {ORACLE: without_errors(theirs)}, parting=unseen.keys())
         verdict.differences = [with_history(difference, calls, theirs) for difference in verdict.differences]
         verdict.differences += [unseen[index] for index in verdict.compared if index in unseen]
         return verdict
+
+
+def scoped(recording: Recording) -> list[Call]:
+    return [scopes.narrowed(call) for call in with_side_effects(recording.calls)]
+
+
+def one_sided(calls: Sequence[Call], ours: Transcript, theirs: Transcript) -> Iterator[Difference]:
+    for index, (call, our_answer, their_answer) in enumerate(zip(calls, ours, theirs, strict=True)):
+        if our_answer and their_answer and our_answer.is_success != their_answer.is_success:
+            difference = Difference(index, call, OUTCOME, our_answer.outcome, {ORACLE: their_answer.outcome}, our_answer.outcome)
+            yield with_history(difference, calls, theirs)
 
 
 def unseen_differences(
@@ -58,7 +80,7 @@ def unseen_differences(
 def may_show(recording: Recording, entry: Known) -> bool:
     """Whether a call and Zed's answer fit the entry. Only a replay tells whether our answer does, too."""
     theirs = recording.oracles[ORACLE]
-    calls = with_side_effects(recording.calls)
+    calls = scoped(recording)
     traits = tuple(trait for trait in entry.traits if "ours=" not in trait)
     zeds_half = replace(entry, ours=".*", outcome=".*", traits=traits)
 
@@ -91,6 +113,8 @@ def with_errors(call: Call, ours: Answer | None, theirs: Answer | None) -> Call:
 def with_history(difference: Difference, calls: Sequence[Call], theirs: Transcript) -> Difference:
     call = difference.call
     earlier = [before for before, answer in zip(calls[: difference.index], theirs, strict=False) if answer and answer.is_success]
-    history = [before.operation for before in earlier if any(scope.startswith(call.uses) for scope in before.changes)]
+    earlier = [before for before in earlier if overlap(call.uses, before.changes)]
+    history = [before.operation for before in earlier]
     traits = [*sorted({f"after={operation}" for operation in history}), f"history={''.join(f'{step};' for step in history)}"]
+    traits += sorted({f"earlier={trait}" for before in earlier for trait in before.traits})
     return replace(difference, call=replace(call, traits=(*call.traits, *traits)))

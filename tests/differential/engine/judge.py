@@ -81,7 +81,7 @@ def judge(
         is_conclusive = True
         for oracle, transcript in oracles.items():
             theirs = transcript[index]
-            is_in_step = not _overlap(call.uses, parted[oracle])
+            is_in_step = not overlap(call.uses, parted[oracle])
             if theirs is not None and is_in_step:
                 witnesses[oracle] = theirs
             elif theirs is not None:
@@ -111,7 +111,7 @@ def judge(
     return verdict
 
 
-def _overlap(scopes: Sequence[str], others: set[str]) -> bool:
+def overlap(scopes: Sequence[str], others: Collection[str]) -> bool:
     return any(scope.startswith(other) or other.startswith(scope) for scope in scopes for other in others)
 
 

@@ -12,6 +12,7 @@ The list is a TOML file. Each pattern is a regular expression that must match a 
     outcome = "2.*"                 # optional: our outcome, where a fact differs
     ours = "200"
     theirs = "416 InvalidRange"     # must match at each oracle that was compared
+    is_without_effect = true        # optional, for the cloud: the call changes nothing where it succeeds
 """
 
 import os
@@ -35,6 +36,7 @@ class Known:
     caller: str = ".*"
     traits: tuple[str, ...] = ()
     outcome: str = ".*"
+    is_without_effect: bool = False
 
     def covers(self, difference: Difference) -> bool:
         call = difference.call

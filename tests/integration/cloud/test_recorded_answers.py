@@ -8,7 +8,7 @@ from differential.cloud.draw import called
 from differential.cloud.sides import Loligo
 from differential.cloud.verdicts import ORACLE, may_show
 from differential.engine import known, recorded
-from differential.engine.calls import Answer, Call
+from differential.engine.calls import Answer, Call, ref
 from harness.built import IS_LONG, ROOT
 
 
@@ -48,6 +48,19 @@ def test_a_server_of_only_one_side_hides_only_the_lists_that_have_its_things(ser
     verdict = tester.campaign(None).verdict(recording, [Answer("202"), *reads])
     assert verdict.compared == compared
     assert [difference.index for difference in verdict.differences] == [0]
+
+
+def test_a_server_of_only_one_side_hides_its_network_but_not_the_next_server_there():
+    def boot(name, *linked):
+        own = (f"compute/{name}/", "network/network_a/")
+        return Call("compute POST /servers", "member_a", {"network": ref("network_a.id")}, name, uses=own + linked, changes=own)
+
+    network = Call("network DELETE /networks/{network}", "member_a", uses=("network/network_a/",))
+    calls = [boot("server1"), boot("server2", "compute/server1/"), network]
+    recording = recorded.Recording("", calls, {ORACLE: [Answer("400"), Answer("202"), Answer("409")]})
+
+    verdict = tester.campaign(None).verdict(recording, [Answer("202"), Answer("202"), Answer("409")])
+    assert verdict.compared == [0, 1]
 
 
 def test_each_route_that_both_have_is_drawn(ours):
