@@ -4,8 +4,10 @@ import json
 
 import pytest
 
-from harness.backups import NEVER, Store, User
+from harness.backups import NEVER, Store, User, blocked
+from harness.built import LOLIGO
 from harness.cluster import loligo, read_exports
+from harness.wait import wait_until
 
 IDENTITY = "/identity/v3"
 
@@ -73,15 +75,34 @@ def test_the_last_administrator_stays_in_the_group_that_makes_it_one(admin, name
     admin.ok("DELETE", f"{IDENTITY}/groups/{group}")
 
 
-def test_a_link_of_an_earlier_release_moves_to_the_stewards_own_user(site, admin):
+def test_a_link_of_an_earlier_release_moves_to_the_stewards_own_user_and_a_backup_goes_on(site, admin, background, tmp_path):
+    store = Store(tmp_path / "store", tmp_path / "key")
+    store.backup("store add earlier")
+    volume = admin.new_volume("saved")
+    store.backup("create", f"volume:{volume}")
+    loligo("backup store remove earlier")
+
     credentials = f"{IDENTITY}/users/{admin.user}/application_credentials"
     former = admin.ok("POST", credentials, {"application_credential": {"name": "loligo-steward"}})["application_credential"]
     link = json.loads(site.ceph("config-key get steward/cloud/link")) | {"id": former["id"], "secret": former["secret"]}
     site.ceph("config-key set steward/cloud/link", json.dumps(link))
     assert stewards_user(admin, site) == "admin"
 
-    site.up()
+    # A run logs in, reads the earlier backups, and then asks the cloud for the volume's settings.
+    [earlier] = store.folder.glob("snapshots/*")
+    with blocked(earlier) as is_reached:
+        cold = {"HOME": tmp_path, "XDG_CACHE_HOME": tmp_path}
+        run = background.start("backup", LOLIGO, "backup", "create", f"volume:{volume}", *store.flags, env=cold)
+        wait_until("the run to read the earlier backup", lambda: is_reached() or run.poll() is not None)
+        assert run.poll() is None
+        site.up()
+
+    assert run.wait() == 0, background.log("backup")
     assert stewards_user(admin, site) == "loligo-steward"
+    admin.ok("DELETE", f"{admin.paths['volume']}/{volume}")
+    admin.until("volume", volume, "gone")
+
+    site.up()
     assert admin.ok("GET", credentials)["application_credentials"] == []
 
 

@@ -1,10 +1,9 @@
 //! The stewards' first step with a cloud, which `up` and `deploy` take once it runs.
 
 use crate::accounts::{Account, find_user};
-use crate::cloud::log_in;
-use crate::{Cluster, lost_snapshots};
+use crate::{Cluster, cloud, lost_snapshots};
 use anyhow::Context;
-use cloud_client::{Api, Openrc};
+use cloud_client::{Api, Auth, Error, Openrc};
 use runtime::say;
 use std::path::Path;
 use steward_core::CloudLink;
@@ -15,7 +14,14 @@ const NAME: &str = "loligo-steward";
 /// False also for a link of release 0.5, whose credential belongs to an administrator.
 async fn has_own_login(admin: &Api, link: &CloudLink) -> anyhow::Result<bool> {
     let Some(user) = find_user(admin, NAME).await? else { return Ok(false) };
-    Ok(log_in(Some(link)).await.is_ok_and(|session| session.user == user.id))
+
+    // A new login ends the runs under way, so a failure that may pass is no reason for one.
+    let auth = Auth::application_credential(&link.id, &link.secret);
+    match cloud::open(admin.server(), link.ca.as_deref(), auth).await {
+        Ok(session) => Ok(session.user == user.id),
+        Err(error) if matches!(error.downcast_ref(), Some(Error::LoginRefused(400..500))) => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 async fn delete_credentials(session: &Api) -> anyhow::Result<()> {
@@ -23,6 +29,25 @@ async fn delete_credentials(session: &Api) -> anyhow::Result<()> {
         session.delete_application_credential(&credential.id).await?;
     }
     Ok(())
+}
+
+/// Deletes the administrator's credential that release 0.5 has made for the stewards. A run that has logged
+/// in with it would fail, so it stays while one may be under way.
+async fn retire_former_login(cluster: &Cluster, admin: &Api, is_just_replaced: bool) -> anyhow::Result<()> {
+    if admin.application_credentials(NAME).await?.is_empty() {
+        return Ok(());
+    }
+
+    // The monitors know nothing of a command that runs, so the join that replaces the link never deletes it.
+    let is_running = cluster.settings().await?.1.runs.values().any(|runs| runs.running.is_some());
+    if is_just_replaced || is_running {
+        say::aside(&format!(
+            "the administrator's application credential {NAME} stays for backups that are under way. When \
+             those have ended, repeat this command to delete it"
+        ));
+        return Ok(());
+    }
+    delete_credentials(admin).await
 }
 
 /// Gives the stewards a user of their own at the cloud of an `openrc`, unless theirs works. `records_key` is
@@ -57,7 +82,8 @@ pub async fn join_cloud(cluster: &Cluster, openrc: &Path, records_key: &str) -> 
     if old.as_ref() != Some(&link) {
         cluster.set(CloudLink::NAME, &link).await?;
     }
-    if let Err(error) = delete_credentials(&admin).await {
+    let is_replaced = old.is_some_and(|old| old.id != link.id);
+    if let Err(error) = retire_former_login(cluster, &admin, is_replaced).await {
         say::aside(&format!("the administrator keeps the unused application credential {NAME}: {error:#}"));
     }
 
