@@ -449,3 +449,36 @@ def test_snapshots_last_while_disks_grow_are_restored_and_move(own_site, tmp_pat
     server.roll_back("in two pools")
     server.act("unshelve", "ACTIVE")
     assert "agree" in site.backup("check")
+
+
+@pytest.mark.parametrize("must_freeze", [False, True])
+@pytest.mark.parametrize("root", ["local", "volume"])
+def test_an_image_asks_the_guests_agent_to_freeze_and_leaves_no_snapshot_behind(site, name, root, must_freeze):
+    """The fake's guest agent answers, and freezes no file system."""
+    cloud = site.cloud
+    properties = {"hw_qemu_guest_agent": "true", "os_require_quiesce": str(must_freeze)}
+    base = cloud.ok("POST", cloud.paths["image"], {"disk_format": "raw", "container_format": "bare"} | properties)["id"]
+    cloud.ok("PUT", f"{cloud.paths['image']}/{base}/file", bytes(512))
+
+    source = {"imageRef": base}
+    if root == "volume":
+        volume = site.volumes.create(name, imageRef=base)
+        mapping = {"uuid": volume, "source_type": "volume", "destination_type": "volume", "boot_index": 0}
+        source = {"block_device_mapping_v2": [mapping]}
+    server = site.post(SERVERS, {"server": {"name": name, "flavorRef": "0G", "networks": "none"} | source})["server"]["id"]
+    cloud.until("server", server, "ACTIVE")
+    disk = Disk(site, "volumes", f"volume-{volume}") if root == "volume" else Disk(site, "vms", f"{server}_disk")
+    with disk.open() as opened:
+        opened.write(b"saved", 0)
+
+    image = site.post(f"{SERVERS}/{server}/action", {"createImage": {"name": name}})["image_id"]
+    cloud.until("server", server, "ACTIVE")
+    cloud.until("image", image, "gone" if must_freeze else "active")
+    action = cloud.ok("GET", f"{SERVERS}/{server}/os-instance-actions")["instanceActions"][0]
+    assert (action["action"], action["message"]) == ("createImage", "Error" if must_freeze else None)
+
+    wait_for("the RBD snapshots", lambda: len(disk.snapshots()), int(root == "volume" and not must_freeze))
+    if root == "local" and not must_freeze:
+        assert cloud.ok("GET", f"{cloud.paths['image']}/{image}/file").startswith(b"saved")
+    cloud.ok("DELETE", f"{SERVERS}/{server}")
+    cloud.until("server", server, "gone")

@@ -28,7 +28,7 @@ fn desired_job(state: &State, image: &Image, now: Timestamp) -> Option<ImageJob>
             // The volume was deleted by force, so the image can never be made.
             None => ImageJob::Delete { image: id },
         }),
-        Some(Writer::Disk { .. }) if state.compute.delays_image(&id) => None,
+        Some(Writer::Disk { .. } | Writer::Snapshots { .. }) if state.compute.delays_image(&id) => None,
         Some(Writer::Disk { disk }) => {
             // A server holds its host until its image is whole. Nova's images of disks in Ceph have no
             // checksums either, and an earlier release would show empty ones.

@@ -120,6 +120,7 @@ fn of_snapshot(state: &State, s: &Snapshot) -> Option<VolumeJob> {
         _ if is_going || !s.is_busy => None,
         // Its server's task takes it, together with those of the other disks.
         _ if all.server_snapshots.totals(ServerSnapshotsBy::Taking(&s.id)).count > 0 => None,
+        CopyStatus::Creating if state.compute.is_freezing(&s.volume) => None,
         CopyStatus::Creating => Some(match s.found_as.clone() {
             Some(found_as) => VolumeJob::ManageSnapshot { volume, found_as, snapshot },
             None => VolumeJob::Snapshot { volume, snapshot },

@@ -43,6 +43,7 @@ pub fn reset_state(
         settle_size(state, &mut s, &task)?;
         delete_images(state, &s, &task, now);
         cleanup = unfinished_work(state, &mut s, &task);
+        cleanup.extend(crate::snapshots::frozen_images::interrupt(state, now, &s, &task));
     }
 
     history::note(ctx, state, &s, "resetState");

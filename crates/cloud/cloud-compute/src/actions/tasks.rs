@@ -10,7 +10,7 @@ use crate::guests::{guest, start_order};
 use crate::hosts::agents;
 use crate::migration::migrations;
 use crate::servers::{formats, history};
-use crate::snapshots::snapshot_disks;
+use crate::snapshots::{frozen_images, snapshot_disks};
 use crate::{hardware, other_services};
 use cloud_state::compute::{
     ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Plug, Server, ServerFault,
@@ -159,7 +159,8 @@ fn enter(state: &mut State, mut server: Server, now: Timestamp) {
             | Step::Image(_)
             | Step::Migration
             | Step::AwaitRestore
-            | Step::Snapshot { .. } => break,
+            | Step::Snapshot { .. }
+            | Step::FrozenImage(_) => break,
 
             // The rest is done within this change.
             Step::Move => {
@@ -316,6 +317,10 @@ fn bury(state: &mut State, mut s: Server, now: Timestamp) {
 
 /// The present step fails, or takes too long. How much of that is shown depends on what is at stake.
 pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
+    if let Some(image) = frozen_images::being_copied(&s) {
+        return frozen_images::abort(state, now, s, &image, why);
+    }
+
     let Some(task) = &mut s.task else { return };
     if task.late {
         return;
@@ -464,6 +469,7 @@ fn disk_job(state: &State, s: &Server) -> Option<DiskJob> {
         }
         Step::Disks(job) => Some(job.clone()),
         Step::Snapshot { .. } => snapshot_disks::job(state, s),
+        Step::FrozenImage(step) => frozen_images::job(state, step),
         // (The server shows the error already.)
         Step::Volumes if s.task.as_ref()?.late && ready(state, s).is_err() => None,
         // (There is nothing to do any more: the step ends, or fails.)
@@ -508,7 +514,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     let Some(id) = job.key.strip_prefix(JOB_PREFIX) else { return };
     let Some(server) = state.compute.servers.get(id).map(Owned::for_cloud) else { return };
 
-    // The server may have got another task while the job ran. `snapshot_steps` ends the steps of its own.
+    // The server may have got another task while the job ran. Jobs on snapshots are ended elsewhere.
     if disk_job(state, &server).as_ref() != Some(done) || matches!(done, DiskJob::Snapshot(_)) {
         return;
     }

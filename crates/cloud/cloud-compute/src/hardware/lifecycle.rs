@@ -252,7 +252,7 @@ pub fn unrescue(s: &Server) -> Option<Step> {
     (had_uefi && !has_uefi(&s.hardware.profile.machine)).then_some(Step::Host(Power::Gone))
 }
 
-/// Refuses a snapshot that the image wants quiesced: no guest's file systems are frozen here.
+/// Refuses a snapshot of a running guest that is not frozen, if its image wants that.
 pub fn check_snapshot(s: &Server) -> Result<(), Fault> {
     if s.power == Power::Running
         && Settings::of(&s.hardware.image, &Properties::new()).is_true("os_require_quiesce")

@@ -3,6 +3,7 @@
 //! A root disk of its own is copied. A server that starts from a volume gets a snapshot of each volume, and
 //! an empty image that lists them. `image_volumes` makes volumes of that list again.
 
+use super::frozen_images;
 use crate::actions::action_steps::{begin, check, root};
 use crate::guests::guest;
 use crate::{common, hardware, other_services};
@@ -101,11 +102,12 @@ fn respond(ctx: &Ctx<'_>, image: String) -> Response {
 /// `createImage`.
 pub fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateImage) -> Response {
     check(&s, "createImage", STATES)?;
-    hardware::check_snapshot(&s)?;
+    frozen_images::check(state, &s)?;
     let image = begin_image(ctx, state, &s, &args.name, "snapshot", args.metadata)?;
     let task_state = if root(&s).is_some() { TaskState::ImageUploading } else { TaskState::ImageSnapshot };
     let then = Some(s.vm_state);
-    begin(ctx, state, s, "createImage", vec![(task_state, Step::Image(image.clone()))], then);
+    let steps = frozen_images::steps(state, &s, &image).into_iter().map(|step| (task_state, step)).collect();
+    begin(ctx, state, s, "createImage", steps, then);
     respond(ctx, image)
 }
 
@@ -114,7 +116,7 @@ pub fn create_backup(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateBa
     let CreateBackup { name, backup_type, rotation, mut metadata } = args;
     check(&s, "createBackup", STATES)?;
     state.check_level(CloudLevel::V2, "a backup of a server")?;
-    hardware::check_snapshot(&s)?;
+    frozen_images::check(state, &s)?;
 
     // The rotation finds its images by these.
     metadata.retain(|key, _| key != "image_type" && key != "instance_uuid");
@@ -122,9 +124,12 @@ pub fn create_backup(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateBa
 
     let image = begin_image(ctx, state, &s, &name, "backup", metadata)?;
     let project = ctx.caller().project().unwrap_or_default().to_owned();
-    let steps = [Step::Image(image.clone()), Step::Rotate { project, backup_type, keep: rotation }];
+    let mut steps = frozen_images::steps(state, &s, &image);
+    steps.push(Step::Rotate { project, backup_type, keep: rotation });
+
+    let steps = steps.into_iter().map(|step| (TaskState::ImageBackup, step)).collect();
     let then = Some(s.vm_state);
-    begin(ctx, state, s, "createBackup", steps.map(|step| (TaskState::ImageBackup, step)).into(), then);
+    begin(ctx, state, s, "createBackup", steps, then);
     respond(ctx, image)
 }
 

@@ -4,7 +4,7 @@
 //! snapshot's content, or all have their former content again. Meanwhile the task refuses every action that
 //! could start the guest, and the volumes are held.
 
-use super::snapshot_disks;
+use super::{frozen_images, snapshot_disks};
 use crate::actions::tasks;
 use crate::hardware;
 use crate::servers::history;
@@ -20,9 +20,12 @@ use std::time::Duration;
 use types::Utime;
 
 /// For so long a stage that can be given up is retried. That outlasts the watch of a dead client.
-const RETRY_LIMIT: Duration = Duration::from_secs(60);
+pub(super) const RETRY_LIMIT: Duration = Duration::from_secs(60);
 /// After failing for so long, a clean-up is given up, and a server with half a rollback can be deleted.
-const STUCK_LIMIT: Duration = Duration::from_secs(600);
+pub(super) const STUCK_LIMIT: Duration = Duration::from_secs(600);
+
+pub(super) const NOT_FROZEN: &str =
+    "The guest's agent has not frozen it, and its image has os_require_quiesce.";
 
 /// The snapshot that a server's present step works on, and the stage.
 fn present(state: &State, server: &Server) -> Option<(ServerSnapshot, SnapshotStage)> {
@@ -127,28 +130,41 @@ pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutco
     advance(state, now, server, snapshot);
 }
 
+/// Has a guest frozen or thawed for the snapshot or image `id`. Gives the number of its file systems that
+/// this has concerned, or `None` while the answer is outstanding.
+pub(super) fn ask_guest(
+    hosts: &Hosts,
+    now: Utime,
+    server: &Server,
+    id: &str,
+    stage: SnapshotStage,
+) -> Option<u64> {
+    let question = if stage == Freeze { QuestionKind::Freeze } else { QuestionKind::Thaw };
+    let host = server.host.as_deref().unwrap_or_default();
+
+    match hosts.query(now, digest(&(id, stage)), host, &server.id, question) {
+        QueryStatus::Pending => None,
+        QueryStatus::Answered(Ok(count)) => Some(count.as_u64().unwrap_or(0)),
+        QueryStatus::Answered(Err(_)) | QueryStatus::NoAnswer => Some(0),
+    }
+}
+
 /// Has hosts freeze and thaw the guests whose steps wait for that. The leader calls this after each event.
 ///
 /// A guest cannot fail its snapshot by not answering: the disks are then as after a power cut.
 pub fn follow_guests(state: &mut State, hosts: &Hosts, now: Utime) {
     for server in state.compute.servers.by(ServersBy::GuestAgent).map(Owned::for_cloud).collect::<Vec<_>>() {
-        let Some((mut snapshot, stage)) = present(state, &server) else { continue };
-        let question = if stage == Freeze { QuestionKind::Freeze } else { QuestionKind::Thaw };
-        let number = digest(&(&snapshot.id, stage));
-        let host = server.host.as_deref().unwrap_or_default();
-
-        let file_systems = match hosts.query(now, number, host, &server.id, question) {
-            QueryStatus::Pending => continue,
-            QueryStatus::Answered(Ok(count)) => count.as_u64().unwrap_or(0),
-            QueryStatus::Answered(Err(_)) | QueryStatus::NoAnswer => 0,
+        let Some((mut snapshot, stage)) = present(state, &server) else {
+            frozen_images::follow(state, hosts, now, server);
+            continue;
         };
+        let Some(file_systems) = ask_guest(hosts, now, &server, &snapshot.id, stage) else { continue };
 
         // Fewer are thawed if the host has done that first, which may have been before the snapshot.
         let has_held = stage == Freeze || file_systems == snapshot.frozen;
         snapshot.frozen = if has_held { file_systems } else { 0 };
         if stage == Thaw && snapshot.frozen == 0 && hardware::check_snapshot(&server).is_err() {
-            let why = "The guest's agent has not frozen it, and its image has os_require_quiesce.";
-            snapshot.why.get_or_insert_with(|| why.to_owned());
+            snapshot.why.get_or_insert_with(|| NOT_FROZEN.to_owned());
         }
 
         advance(state, now.into(), server, snapshot);

@@ -546,3 +546,76 @@ fn a_guest_with_an_agent_is_frozen_while_its_snapshot_is_taken() {
         assert_eq!(shown(&mut scene), json!(["ACTIVE", null, "in-use"]));
     }
 }
+
+fn with_guest_agent(must_freeze: bool, starts_from_volume: bool) -> Scene {
+    let scene = Scene::default();
+    let mut with_agent = server(&scene, scene.state()).for_cloud();
+    with_agent.hardware.profile.machine.guest_agent = true;
+    with_agent.hardware.image.insert("os_require_quiesce".into(), must_freeze.to_string());
+    if starts_from_volume {
+        with_agent.disks.retain(|disk| disk.volume().is_some());
+    }
+    scene.with_change(|state| state.compute.save(with_agent))
+}
+
+/// Gives the image's path.
+fn begin_image(scene: &mut Scene) -> String {
+    ok(scene, "member", &action(r#"{"createImage":{"name":"frozen"}}"#));
+    let image = scene.state().image.images.iter().find(|image| image.name.as_deref() == Some("frozen"));
+    format!("/image/v2/images/{}", image.unwrap().id)
+}
+
+fn image_status(scene: &mut Scene, image: &str) -> Value {
+    scene.call("member", &format!("GET {image}")).value()["status"].take()
+}
+
+#[test]
+fn a_guest_is_frozen_only_for_the_snapshot_that_its_image_is_copied_from() {
+    for (thawed, must_freeze, expected) in
+        [(2, true, json!("active")), (0, false, json!("active")), (0, true, Value::Null)]
+    {
+        let mut scene = with_guest_agent(must_freeze, false);
+        let image = begin_image(&mut scene);
+        assert_eq!(stages(&mut scene), []);
+
+        answer(&mut scene, "freeze", json!({"Ok": 2}));
+        assert_eq!(stages(&mut scene), [(Take, 1)]);
+        assert_eq!(image_status(&mut scene, &image), "saving");
+
+        answer(&mut scene, "thaw", json!({"Ok": thawed}));
+        assert_eq!(stages(&mut scene), [(Remove, 1)]);
+        assert_eq!(image_status(&mut scene, &image), expected);
+        assert_eq!(shown(&mut scene), json!(["ACTIVE", null, "in-use"]));
+    }
+}
+
+#[test]
+fn the_volumes_of_an_image_get_their_snapshots_while_the_guest_is_frozen() {
+    let statuses = |scene: &Scene| {
+        let all = scene.state().volume.snapshots.iter();
+        let own = all.filter(|snapshot| snapshot.name.as_deref() == Some("snapshot for frozen"));
+        Vec::from_iter(own.map(|snapshot| snapshot.status.word()))
+    };
+
+    let mut scene = with_guest_agent(true, true);
+    let image = begin_image(&mut scene);
+    assert_eq!(statuses(&scene), ["creating"]);
+
+    answer(&mut scene, "freeze", json!({"Ok": 1}));
+    assert_eq!(statuses(&scene), ["available"]);
+    assert_eq!(image_status(&mut scene, &image), "saving");
+
+    answer(&mut scene, "thaw", json!({"Ok": 1}));
+    assert_eq!(image_status(&mut scene, &image), "active");
+}
+
+#[test]
+fn a_reset_during_a_freeze_gives_the_image_up_and_removes_its_snapshot() {
+    let mut scene = with_guest_agent(false, false);
+    let image = begin_image(&mut scene);
+    answer(&mut scene, "freeze", json!({"Ok": 2}));
+
+    ok(&mut scene, "admin", &action(r#"{"os-resetState":{"state":"active"}}"#));
+    assert_eq!(stages(&mut scene), [(Take, 1), (Remove, 1)]);
+    assert_eq!(image_status(&mut scene, &image), Value::Null);
+}

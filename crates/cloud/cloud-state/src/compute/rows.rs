@@ -128,6 +128,14 @@ impl Tables {
         self.servers.totals(ServersBy::LaterImage(image)).count > 0
     }
 
+    /// True while a guest that has this volume is being frozen for an image.
+    pub fn is_freezing(&self, volume: &str) -> bool {
+        self.servers.by(ServersBy::Volume(volume)).any(|server| match server.step() {
+            Some(super::Step::FrozenImage(step)) => step.stage == crate::volume::SnapshotStage::Freeze,
+            _ => false,
+        })
+    }
+
     /// True if a server that is being shelved waits for this image of its disk.
     pub fn is_shelving_to(&self, image: &str) -> bool {
         let mut tasks = self.servers.by(ServersBy::NewImage(image)).filter_map(|server| server.task.as_ref());

@@ -167,6 +167,26 @@ pub enum Step {
     AwaitRestore,
     /// Work on one of its snapshots. From format level 4 on.
     Snapshot { id: String, stage: SnapshotStage },
+    /// Work around an image whose guest is frozen for it. From format level 5 on.
+    FrozenImage(FrozenImage),
+}
+
+/// One stage of an image of a server whose guest has an agent: `Freeze`, `Take`, `Thaw` or `Remove`.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct FrozenImage {
+    pub image: String,
+    /// The root disk that is copied. Without one, the image consists of snapshots of volumes.
+    pub disk: Option<String>,
+    pub stage: SnapshotStage,
+    /// In the stage `Thaw`: how many the agent has frozen.
+    pub file_systems: u64,
+}
+
+impl FrozenImage {
+    /// True if the stage is a job on the root disk.
+    pub fn is_disk_work(&self) -> bool {
+        self.disk.is_some() && matches!(self.stage, SnapshotStage::Take | SnapshotStage::Remove)
+    }
 }
 
 /// A transition from one state to another.
@@ -359,7 +379,9 @@ impl Server {
             Step::Save | Step::Restore => 240 + self.size.ram_mib / 20,
             Step::Volumes | Step::Image(_) => 6 * 3600,
             // It has timeouts of its own.
-            Step::Migration | Step::AwaitRestore | Step::Snapshot { .. } => return None,
+            Step::Migration | Step::AwaitRestore | Step::Snapshot { .. } | Step::FrozenImage(_) => {
+                return None;
+            }
             // It waits for the operator.
             Step::Disks(DiskJob::AwaitClosed { .. }) => return None,
             _ => 600,
@@ -486,6 +508,8 @@ impl Row for Server {
             Some(Step::Snapshot { stage: SnapshotStage::Freeze | SnapshotStage::Thaw, .. }) => {
                 Some(ServersBy::GuestAgent)
             }
+            Some(Step::FrozenImage(step)) if step.is_disk_work() => Some(ServersBy::Work),
+            Some(Step::FrozenImage(_)) => Some(ServersBy::GuestAgent),
             Some(Step::Disks(_) | Step::Volumes | Step::Image(_) | Step::Snapshot { .. }) => {
                 Some(ServersBy::Work)
             }
@@ -526,11 +550,11 @@ pub enum ServersBy<'a> {
     SourceImage(&'a str),
     /// The one that waits for this image of its disk.
     NewImage(&'a str),
-    /// The one whose guest must stop before this image of its disk is made.
+    /// The one whose guest must stop or be frozen before this image is made.
     LaterImage(&'a str),
     /// Those whose present step is work on disks, volumes or an image.
     Work,
-    /// Those whose present step waits for the guest's agent.
+    /// Those whose present step waits for the guest's agent, or for the volumes of a frozen guest.
     GuestAgent,
     /// Ranked by [`Server::deadline`].
     Deadline,

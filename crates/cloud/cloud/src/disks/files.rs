@@ -130,13 +130,20 @@ pub async fn load(
         .await
 }
 
-/// Reads a disk as it is now, for the image `id`.
+/// Reads a disk for the image `id`: as it was while its guest was frozen for that, or else as it is now.
 async fn read_disk<T>(
     disks: &Pool<Local>,
     name: &str,
     id: &str,
     read: impl AsyncFnOnce(&Image<Local>) -> Result<T, Fail>,
 ) -> Result<T, Fail> {
+    // The server's task has taken this snapshot, and removes it.
+    let frozen = volumes::snap_name(id);
+    let has_it = async |disk: &Image<Local>| Ok(disk.header().user_snap(&frozen).is_ok());
+    if with(open(disks, name).await?, has_it).await? {
+        return with(open_at(disks, name, &frozen).await?, read).await;
+    }
+
     // A snapshot, so that a server that writes meanwhile does not tear it. Each image has its own: after a
     // reset of the state, the next one may begin before this one has ended.
     let snap = format!("image-of-{id}");
