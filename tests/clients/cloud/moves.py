@@ -167,7 +167,7 @@ same((listed("volume")[f"volume-{old}"], listed("snapshot")), (None, {f"snapshot
 same(used("volumes_stock", "snapshots"), [1, 0])
 check_one_image_each(("stock", f"volume-{old}"))
 
-say("the steward's backups name what is in another cluster, and keep no volume from moving")
+say("the steward's backups have what is in another cluster, and keep no volume from moving")
 ok(f"volume set --bootable {two}")
 data, lone = create("data", "ceph"), create("lone", "stock")
 mapping = f"uuid={data},source_type=volume,destination_type=volume"
@@ -175,11 +175,11 @@ ok(f"server create --volume {two} --block-device {mapping} --flavor m1.tiny --ne
 server = until("server", "split", "ACTIVE")["id"]
 same(backup_command("store add here")[0], 0)
 status, said = backup_command(f"create project:{cloud.project}")
-assert status == 1 and f"{lone} is left out" in said and f"{server} is without" in said, said
-same(backup_command(f"create volume:{lone}")[0], 1)
+assert status == 0, said
+same(backup_command(f"create volume:{lone}")[0], 0)
 [saved] = json.loads(backup_command(f"list --json server:{server}")[1])
 status, said = backup_command(f"restore {saved['id']} --new {folder}/openrc")
-assert status == 1 and "lacks the root disk" in said, said
+assert status == 0, said
 with image(three) as disk:
     names = [snap["name"] for snap in disk.list_snaps()]
 assert any(name.startswith("loligo-backup.") for name in names), names

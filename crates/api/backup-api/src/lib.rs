@@ -22,6 +22,18 @@ pub mod service {
     pub const CA: &str = "ca_sha256";
 }
 
+/// How the cloud reaches a pool of another Ceph cluster. It tells the steward, under the key of its records.
+#[derive(Serialize, Deserialize, Clone)]
+pub struct PoolLogin {
+    /// The cluster's FSID.
+    pub cluster: String,
+    pub pool: String,
+    /// Without `client.`.
+    pub user: String,
+    /// Those of `ceph.conf`, with the user's `key`.
+    pub options: std::collections::BTreeMap<String, String>,
+}
+
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {

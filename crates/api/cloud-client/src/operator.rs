@@ -125,6 +125,12 @@ impl Api {
         Box::pin(async move { Ok(call.accept(call.send().await?)?.body) })
     }
 
+    /// Of those only the logins of other clusters' pools, encrypted: a list of `backup_api::PoolLogin`.
+    pub fn pool_logins(&self) -> LocalFuture<'_, Result<Bytes, Error>> {
+        let call = self.prepare(Method::Get, "/compute/operator/records").query(&[("only", "pool_logins")]);
+        Box::pin(async move { Ok(call.accept(call.send().await?)?.body) })
+    }
+
     /// What a backup keeps of a server beside Nova's response: a `backup_api::saved::Machine`.
     pub fn machine(&self, id: &IdOf<Server>) -> Call<'_, Json> {
         let path = format!("/compute/operator/servers/{}/machine", escape(id));

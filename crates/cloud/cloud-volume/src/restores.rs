@@ -30,9 +30,6 @@ pub fn hold(state: &mut State, now: Timestamp, id: &str, servers: &[String]) -> 
         return Err(refuse(&why));
     }
     let location = state.volume.location(id).ok_or_else(|| refuse("has no backend"))?;
-    if location.cluster().is_some() {
-        return Err(refuse("is in another cluster"));
-    }
 
     let disk = RestoredDisk { location, volume: Some((volume.id.clone(), volume.status)), staging_id: None };
     state.volume.save(Volume { status: Status::Restoring, updated: Some(now), ..volume });

@@ -6,13 +6,15 @@ use crate::folder::CommonFiles;
 use crate::requests::unavailable;
 use crate::shell::Shell;
 use crate::{backup, backup_relay, flows, invitations, large_bodies};
+use backup_api::PoolLogin;
 use backup_core::Key;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cloud_core::audit::{AuditEntry, LoginEntry};
+use cloud_core::storage::{Backend, Storage};
 use cloud_core::{members, metrics};
 use http::{Body, Limits, Reply};
-use http_core::{Answer, Method, Request};
+use http_core::{Answer, Fault, Form, Method, Request};
 use runtime::System;
 use serde_json::json;
 use std::rc::Rc;
@@ -80,8 +82,27 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     reply
 }
 
-/// A backup of the records. It has the cloud's secret, so it is sealed with a key that comes from that.
+/// The logins of the backends in other clusters.
+fn pool_logins(storage: &Storage) -> Vec<PoolLogin> {
+    let login = |backend: &Backend| {
+        let account = &backend.pool.account;
+        let cluster = account.cluster.clone()?;
+        let mut options = storage.clusters.get(&cluster)?.options.clone();
+        options.extend(storage.key_of(account).map(|key| ("key".to_owned(), key.0.clone())));
+        Some(PoolLogin { cluster, pool: backend.pool.name.clone(), user: account.user.clone(), options })
+    };
+    storage.backends.values().filter_map(login).collect()
+}
+
+/// A backup of the records, or with `only=pool_logins` that part. Both have secrets that no administrator of
+/// the API may see, so they are sealed with a key that comes from the cloud's own.
 async fn records(shell: &Shell, request: Request) -> Answer {
+    let is_whole = match request.query("only").as_deref() {
+        None => true,
+        Some("pool_logins") => false,
+        Some(_) => return Form::Identity.answer(&Fault::bad_request("No such part."), &request, ""),
+    };
+
     // The rule is checked on a state with every acknowledged change.
     let admission = shell.requests.request(request).await;
     if admission.status != 204 {
@@ -89,12 +110,17 @@ async fn records(shell: &Shell, request: Request) -> Answer {
     }
 
     let sealed = async {
-        let state = shell.requests.raft_group.snapshot().await?;
+        let raft_group = &shell.requests.raft_group;
+        let state = if is_whole { Some(raft_group.snapshot().await?) } else { None };
+        let logins = pool_logins(raft_group.machine().state().storage());
         let files = CommonFiles::read(&shell.dir)?;
         tokio::task::spawn_blocking(move || {
             let mut bytes = Vec::new();
             let mut nonce = [0; 16];
-            backup::write(&mut bytes, &files, |sink| state.for_each(sink))?;
+            match state {
+                Some(state) => _ = backup::write(&mut bytes, &files, |sink| state.for_each(sink))?,
+                None => serde_json::to_writer(&mut bytes, &logins)?,
+            }
             System::random(&mut nonce);
             anyhow::Ok(
                 Key::derive(members::records_key(files.secret()?.current()).as_bytes()).seal(nonce, bytes),

@@ -75,6 +75,9 @@ impl fmt::Display for Item {
 /// A file that is the content of an RBD image.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
+    /// The FSID of its cluster, unless that has made the backup. From storage level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
     /// The pool, with `/NAMESPACE` if the image is in one.
     pub pool: String,
     pub image: String,

@@ -156,6 +156,7 @@ impl Repository {
 
         let as_text = |(key, value): (String, Bytes)| Some((key, String::from_utf8(value.into()).ok()?));
         let description = Disk {
+            cluster: None,
             pool: pool.to_owned(),
             image: image.name(),
             image_id: image.id().to_owned(),

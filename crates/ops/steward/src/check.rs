@@ -6,6 +6,7 @@ use crate::drill::hide_sandboxes;
 use crate::jobs::backups::with_images;
 use crate::jobs::templates;
 use crate::lost_snapshots::{self, LostSnapshot};
+use crate::other_clusters::Location;
 use backup::disks::pool;
 use backup::holders::{self, Action};
 use cloud_api::compute::actions::ResetTarget;
@@ -30,6 +31,8 @@ pub enum Finding {
     Template(String, String),
     Snapshot(LostSnapshot),
     Unrecorded(String, String),
+    /// Why the disks of another cluster are not checked.
+    Unreachable(String),
     /// A volume whose image has another size than its record.
     Size {
         id: String,
@@ -59,6 +62,7 @@ impl fmt::Display for Finding {
             Finding::Unrecorded(pool, image) => {
                 write!(f, "{pool}/{image} has no record; the mend moves it to the trash")
             }
+            Finding::Unreachable(why) => write!(f, "some disks are not checked: {why}"),
             Finding::Size { id, pool, image, bytes, recorded_bytes } => {
                 let recorded = recorded_bytes / GIB;
                 write!(
@@ -143,6 +147,27 @@ async fn compare_size(
     }))
 }
 
+/// The volumes' images that other clusters lack. Nothing else in those is the cloud's business.
+async fn missing_elsewhere<'i>(
+    cluster: &Cluster,
+    inventory: &'i Inventory,
+    findings: &mut BTreeSet<Finding>,
+) -> anyhow::Result<BTreeSet<Location<'i>>> {
+    let disks = inventory.volumes.iter().flat_map(|volume| &volume.disks);
+    let mut missing = BTreeSet::new();
+
+    for at in disks.map(Location::from).filter(|at| at.cluster.is_some()) {
+        match cluster.pool_of(at).await {
+            Ok(pool) => match directory::id_of(&pool, at.image).await {
+                Err(Errno::ENOENT) => _ = missing.insert(at),
+                found => _ = found?,
+            },
+            Err(error) => _ = findings.insert(Finding::Unreachable(format!("{error:#}"))),
+        }
+    }
+    Ok(missing)
+}
+
 async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
     let inventory = api.inventory().await?;
     let mut images = BTreeMap::new();
@@ -154,11 +179,15 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
         images.get(&disk.pool).map(|all| all.contains_key(&disk.image)).filter(|_| disk.cluster.is_none())
     };
 
-    let image_spec = |disk: &Disk| format!("{}/{}", disk.pool, disk.image);
     let mut findings = BTreeSet::new();
+    let elsewhere = missing_elsewhere(cluster, &inventory, &mut findings).await?;
+    let is_missing =
+        |disk: &&Disk| is_there(disk) == Some(false) || elsewhere.contains(&Location::from(*disk));
+
+    let image_spec = |disk: &Disk| Location::from(disk).to_string();
     let mut lacking = |all: &[Resource], mended: &str, finding: fn(String, String) -> Finding| {
         for resource in all.iter().filter(|resource| resource.is_settled && resource.status != mended) {
-            let missing = resource.disks.iter().filter(|disk| is_there(disk) == Some(false));
+            let missing = resource.disks.iter().filter(is_missing);
             findings.extend(missing.map(|disk| finding(resource.id.clone(), image_spec(disk))));
         }
     };
@@ -216,6 +245,7 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
         Finding::Server(id, _) => api.act_on_server(&id.into(), ServerAction::ResetState(ResetTarget::Error)),
         Finding::Volume(id, _) => api.act_on_volume(&id.into(), VolumeAction::ResetStatus("error")),
         Finding::Image(id, _) | Finding::Template(id, _) => api.deactivate_image(&id.into()),
+        Finding::Unreachable(_) => anyhow::bail!("only their cluster's return mends that"),
         Finding::Snapshot(lost) => return lost.delete(api).await,
         Finding::Unrecorded(name, image) => {
             let pool = pool(&cluster.rados, name).await?;
@@ -233,7 +263,7 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
             let grow = async |images: &[LocalImage]| {
                 anyhow::Ok(images[0].resize(*recorded_bytes, false, |_, _| ()).await?)
             };
-            return with_images(&cluster.rados, [(pool.as_str(), image.as_str())], grow).await;
+            return with_images(cluster, [Location { cluster: None, pool, image }], grow).await;
         }
     };
     Ok(call.await?)

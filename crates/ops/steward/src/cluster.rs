@@ -1,5 +1,6 @@
 //! [`Cluster`]: a session with the monitors, and the steward's keys there.
 
+use crate::other_clusters::Sessions;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use cmdline::CephArgs;
@@ -9,6 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 use steward_core::{Entry, Gateway, Settings, State, keys};
 use tokio::time::timeout;
@@ -35,21 +37,29 @@ impl ClusterArgs {
 
     pub(crate) fn conf(&self) -> anyhow::Result<Conf> {
         let (conf, _) = self.ceph.load()?;
-
-        // Else each image that is opened would be logged.
-        conf.set("debug_rbd", "0")?;
-
-        // A snapshot breaks the lock of a frozen guest. Once that entry has ended, no fence finds the guest.
-        conf.set_default("rbd_blocklist_expire_seconds", &rados::fence::GUEST_TERM.as_secs().to_string())?;
+        prepare_for_disks(&conf)?;
         Ok(conf)
     }
 
     /// Logs in.
     pub async fn connect(&self) -> anyhow::Result<Cluster> {
         let conf = self.conf()?;
-        let rados = timeout(TIMEOUT, Local::connect(&conf)).await.context("the monitors do not answer")??;
-        Ok(Cluster { conf, rados })
+        let rados = connect(&conf).await?;
+        Ok(Cluster { conf, rados, others: Rc::default() })
     }
+}
+
+pub(crate) fn prepare_for_disks(conf: &Conf) -> anyhow::Result<()> {
+    // Else each image that is opened would be logged.
+    conf.set("debug_rbd", "0")?;
+
+    // A snapshot breaks the lock of a frozen guest. Once that entry has ended, no fence finds the guest.
+    conf.set_default("rbd_blocklist_expire_seconds", &rados::fence::GUEST_TERM.as_secs().to_string())?;
+    Ok(())
+}
+
+pub(crate) async fn connect(conf: &Conf) -> anyhow::Result<Local> {
+    Ok(timeout(TIMEOUT, Local::connect(conf)).await.context("the monitors do not answer")??)
 }
 
 /// A session with a cluster.
@@ -57,6 +67,7 @@ impl ClusterArgs {
 pub struct Cluster {
     pub(crate) conf: Conf,
     pub(crate) rados: Local,
+    pub(crate) others: Rc<Sessions>,
 }
 
 impl Cluster {

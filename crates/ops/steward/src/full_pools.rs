@@ -3,29 +3,28 @@
 use crate::Cluster;
 use anyhow::ensure;
 use backup::Wait;
-use rados::Rados;
+use rados::{Local, Rados};
 use std::time::Duration;
 use types::{osdmap, pool};
 
 const LOOK_PERIOD: Duration = Duration::from_secs(5);
 
-impl Cluster {
-    fn full_pools(&self) -> Vec<String> {
-        let map = self.rados.map();
-        let is_full = |id| {
-            map.has_flag(osdmap::flag::FULL)
-                || map.pool(id).is_some_and(|pool| pool.has_flag(pool::flag::FULL))
-        };
-        map.pool_names.iter().filter(|(id, _)| is_full(**id)).map(|(_, name)| name.to_string()).collect()
-    }
+fn full_pools(rados: &Local) -> Vec<String> {
+    let map = rados.map();
+    let is_full = |id| {
+        map.has_flag(osdmap::flag::FULL) || map.pool(id).is_some_and(|pool| pool.has_flag(pool::flag::FULL))
+    };
+    map.pool_names.iter().filter(|(id, _)| is_full(**id)).map(|(_, name)| name.to_string()).collect()
+}
 
-    /// Fails if one of these pools is full. Each may have `/NAMESPACE`.
-    pub(crate) fn check_room_for_snapshot<'a>(
+impl Cluster {
+    /// Fails if one of these pools is full, or out of reach. Each comes with its cluster, if that is another.
+    pub(crate) async fn check_room_for_snapshot<'a>(
         &self,
-        pools: impl IntoIterator<Item = &'a str>,
+        pools: impl IntoIterator<Item = (Option<&'a str>, &'a str)>,
     ) -> anyhow::Result<()> {
-        let full = self.full_pools();
-        for pool in pools {
+        for (cluster, pool) in pools {
+            let full = full_pools(&self.session(cluster, pool).await?);
             let name = pool.split('/').next().unwrap_or_default();
             ensure!(full.iter().all(|other| other != name), "the pool {name} is full, and takes no snapshot");
         }
@@ -41,7 +40,7 @@ impl Cluster {
                 tokio::time::sleep(LOOK_PERIOD).await;
                 self.rados.await_map(None).await;
 
-                let full = self.full_pools();
+                let full = full_pools(&self.rados);
                 if full != announced {
                     let text = format!("waiting for room, if it needs a full pool: {}", full.join(", "));
                     _wait = (!full.is_empty()).then(|| Wait::begin(text));

@@ -23,6 +23,7 @@ mod key_pair;
 mod lost_snapshots;
 mod nfs_exports;
 mod notifier;
+mod other_clusters;
 mod probes;
 mod quorum;
 mod requests;

@@ -6,6 +6,7 @@ use super::{print_outcome, read_optional, table};
 use crate::jobs::backups::is_whole_cloud;
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
+use crate::other_clusters::Location;
 use crate::restore::new::NewOptions;
 use crate::restore::{Report, Restorer, undo, whole_cloud};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
@@ -102,6 +103,9 @@ enum Command {
         image: String,
         /// The former disk's id in the trash, as the restore has printed it
         id: String,
+        /// The disk is in the cloud's other Ceph cluster with this FSID
+        #[arg(long, value_name = "FSID")]
+        in_cluster: Option<String>,
         #[command(flatten)]
         output: Output,
     },
@@ -557,9 +561,11 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
         }
         Command::List { text, json } => list(&open().await?, text.as_deref(), json).await,
         Command::Restore(args) => restore(&open().await?, &cluster, args).await,
-        Command::UndoRestore { image, id, output } => {
+        Command::UndoRestore { image, id, in_cluster, output } => {
+            let (pool, image) = image.rsplit_once('/').context("write POOL/IMAGE")?;
+            let disk = Location { cluster: in_cluster.as_deref(), pool, image };
             let report = Report::new(output);
-            report.finish(false, undo::undo(&cluster.connect().await?, &image, &id, &report).await)
+            report.finish(false, undo::undo(&cluster.connect().await?, disk, &id, &report).await)
         }
         Command::RestoreAll { backup, dry_run, output } => {
             let repository = open().await?;

@@ -128,7 +128,7 @@ pub(crate) async fn release_disks(cluster: &Cluster, run: &Run) -> anyhow::Resul
         let own = own_backups(cluster, &repository, &run.name).await?;
         let mut seen = BTreeSet::new();
         for backup in own.iter().rev().filter(|backup: &&Backup| seen.insert(backup.item.clone())) {
-            release(&cluster.rados, &repository, backup, &BTreeSet::new()).await?;
+            release(cluster, &repository, backup, &BTreeSet::new()).await?;
         }
         Ok(())
     };

@@ -4,17 +4,18 @@
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
 
 use super::rollbacks::Overwrite;
-use super::selection::{Selection, is_named};
+use super::selection::{IN_OTHER_CLUSTER, Selection, is_named};
 use super::{Run, RunSummary, records, rollbacks, zone};
 use crate::Cluster;
 use crate::cloud::{Disk, Resource};
+use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
-use backup::disks::{SNAPSHOT_PREFIX, pool};
+use backup::disks::SNAPSHOT_PREFIX;
 use backup::{Backup, Files, InFlight, Repository};
 use backup_core::{Item, Kind};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use rados::{Errno, Local};
+use rados::Errno;
 use rbd::{LocalImage, Open};
 use schedule::{Counting, Retention};
 use std::cell::Cell;
@@ -28,14 +29,6 @@ pub const IMAGE_SNAPSHOT: &str = "snap";
 /// The item of a cluster's records.
 pub fn records_item() -> Item {
     Item { kind: Kind::Records, id: "cluster".into() }
-}
-
-fn local_disks(resource: &Resource) -> impl Iterator<Item = &Disk> {
-    resource.disks.iter().filter(|disk| disk.cluster.is_none())
-}
-
-fn has_local_disk(resource: &Resource) -> bool {
-    local_disks(resource).next().is_some()
 }
 
 /// Removes an image's snapshots whose names are obsolete.
@@ -59,16 +52,16 @@ async fn remove_snapshots(image: &LocalImage, is_obsolete: impl Fn(&str) -> bool
 
 /// Opens images for some work, and closes them. While they are open, their guests wait for their locks.
 pub async fn with_images<T>(
-    rados: &Local,
-    image_specs: impl IntoIterator<Item = (&str, &str)>,
+    cluster: &Cluster,
+    locations: impl IntoIterator<Item = Location<'_>>,
     work: impl AsyncFnOnce(&[LocalImage]) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let mut images = Vec::new();
     let open_and_work = async {
-        for (pool_name, image_name) in image_specs {
-            let pool = pool(rados, pool_name).await?;
-            let opened = LocalImage::open(&pool, image_name, &Open::default()).await;
-            images.push(opened.with_context(|| format!("cannot open {pool_name}/{image_name}"))?);
+        for at in locations {
+            let pool = cluster.pool_of(at).await?;
+            let opened = LocalImage::open(&pool, at.image, &Open::default()).await;
+            images.push(opened.with_context(|| format!("cannot open {at}"))?);
         }
         work(&images).await
     };
@@ -92,16 +85,16 @@ pub(super) fn snapshot_prefix(repository: &Repository, schedule: &str) -> String
 
 /// Removes the snapshots that a backup's disks keep for its schedule, but from the images that are `spared`.
 pub async fn release(
-    rados: &Local,
+    cluster: &Cluster,
     repository: &Repository,
     backup: &Backup,
-    spared: &BTreeSet<(&str, &str)>,
+    spared: &BTreeSet<Location<'_>>,
 ) -> anyhow::Result<()> {
     let prefix = snapshot_prefix(repository, backup.schedule());
     let files = repository.outline(backup).await?;
 
     for disk in files.manifest.disks.values() {
-        let location = (disk.pool.as_str(), disk.image.as_str());
+        let location = Location::from(disk);
         if spared.contains(&location) || !disk.snapshot.starts_with(&prefix) {
             continue;
         }
@@ -109,7 +102,7 @@ pub async fn release(
         let remove = async |images: &[LocalImage]| {
             remove_snapshots(&images[0], |name| name.starts_with(&prefix)).await
         };
-        match with_images(rados, [location], remove).await {
+        match with_images(cluster, [location], remove).await {
             // The disk was deleted since.
             Err(error) if error.downcast_ref() == Some(&Errno::ENOENT) => {}
             removed => removed?,
@@ -128,6 +121,15 @@ struct Saver<'a> {
 }
 
 impl<'a> Saver<'a> {
+    /// The disks that this run can save.
+    fn disks<'r>(&self, resource: &'r Resource) -> impl Iterator<Item = &'r Disk> {
+        resource.disks.iter().filter(|disk| self.selection.reaches(disk))
+    }
+
+    fn locations<'r>(&self, resource: &'r Resource) -> impl Iterator<Item = Location<'r>> {
+        self.disks(resource).map(Location::from)
+    }
+
     async fn commit(&self, item: &Item, name: &str, files: Files) -> anyhow::Result<()> {
         let mut tags = vec![("schedule", self.run.name.as_str()), ("name", name)];
         let owners = crate::contents::of(&files).map(|contents| contents.tags()).unwrap_or_default();
@@ -194,19 +196,24 @@ impl<'a> Saver<'a> {
             files.manifest.settings = crate::saved::settings(api, item, resource).await?;
         }
 
-        for disk in local_disks(resource) {
+        for disk in self.disks(resource) {
             let at_snapshot = Open { snap: Some(snapshot.to_owned()), read_only: true, ..Open::default() };
-            let pool = pool(&self.cluster.rados, &disk.pool).await?;
+            let pool = self.cluster.pool_of(disk.into()).await?;
             let image = LocalImage::open(&pool, &disk.image, &at_snapshot).await?;
 
             // The earlier backup of a disk is found by the image's id. Its device's name may have changed.
-            let same_image = earlier.manifest.disks.iter().find(|(_, old)| old.image_id == image.id());
+            let same_image = earlier
+                .manifest
+                .disks
+                .iter()
+                .find(|(_, old)| old.image_id == image.id() && old.cluster == disk.cluster);
             let base = same_image.and_then(|(device, old)| Some((earlier.nodes.get(device)?, old)));
 
             let saved = self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, base).await;
             image.close().await?;
-            let (node, description, bytes_read) =
-                saved.with_context(|| format!("{}/{}", disk.pool, disk.image))?;
+            let (node, mut description, bytes_read) =
+                saved.with_context(|| Location::from(disk).to_string())?;
+            description.cluster.clone_from(&disk.cluster);
 
             files.nodes.insert(disk.device.clone(), node);
             files.manifest.disks.insert(disk.device.clone(), description);
@@ -224,9 +231,9 @@ impl<'a> Saver<'a> {
         last: Option<&Backup>,
         summary: &mut RunSummary,
     ) -> anyhow::Result<()> {
-        ensure!(has_local_disk(resource), "it is in another cluster");
-        for disk in resource.disks.iter().filter(|disk| disk.cluster.is_some()) {
-            summary.leave_out(format!("{item} is without {}, which is in another cluster", disk.device));
+        ensure!(self.disks(resource).next().is_some(), "it is {IN_OTHER_CLUSTER}");
+        for disk in resource.disks.iter().filter(|disk| !self.selection.reaches(disk)) {
+            summary.leave_out(format!("{item} is without {}, which is {IN_OTHER_CLUSTER}", disk.device));
         }
 
         // If the last backup cannot be read, this one only takes longer.
@@ -238,18 +245,19 @@ impl<'a> Saver<'a> {
             return self.save_disks(item, resource, IMAGE_SNAPSHOT, &earlier).await;
         }
 
-        self.cluster.check_room_for_snapshot(local_disks(resource).map(|disk| disk.pool.as_str()))?;
-        let rados = &self.cluster.rados;
+        // A backup without the disks of a cluster that is down would let those that have them expire.
+        self.cluster
+            .check_room_for_snapshot(self.locations(resource).map(|at| (at.cluster, at.pool)))
+            .await?;
         let prefix = snapshot_prefix(self.repository, &self.run.name);
         let snapshot = format!("{prefix}{}.{:04x}", self.run.at, runtime::System::random_u64() as u16);
-        let locations = || local_disks(resource).map(|disk| (disk.pool.as_str(), disk.image.as_str()));
 
         // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
-        let take_snapshots = with_images(rados, locations(), async |images| {
+        let take_snapshots = with_images(self.cluster, self.locations(resource), async |images| {
             rbd::group::snap_together(images, &snapshot).await?;
 
             let mut overwrites = Vec::new();
-            for (disk, image) in local_disks(resource).zip(images) {
+            for (disk, image) in self.disks(resource).zip(images) {
                 overwrites.extend(rollbacks::overwrites(image).await?.into_iter().map(|found| (disk, found)));
             }
             Ok(overwrites)
@@ -273,8 +281,8 @@ impl<'a> Saver<'a> {
         // Each disk is cleaned up, also after a failure. The first error is reported.
         let is_saved = result.is_ok();
         let is_obsolete = |name: &str| is_obsolete_snapshot(name, &prefix, &snapshot, is_saved);
-        for location in locations() {
-            let removed = with_images(rados, [location], async |images| {
+        for location in self.locations(resource) {
+            let removed = with_images(self.cluster, [location], async |images| {
                 remove_snapshots(&images[0], is_obsolete).await
             })
             .await;
@@ -289,14 +297,12 @@ impl<'a> Saver<'a> {
         let disks_in_use = InFlight::default();
         let save_item = async |(item, resource): (&'a Item, &'a Resource)| {
             let mut part = RunSummary::default();
-            if !has_local_disk(resource) && !is_named(&self.run.schedule().select, item) {
-                part.leave_out(format!("{item} is left out, since it is in another cluster"));
+            if self.disks(resource).next().is_none() && !is_named(&self.run.schedule().select, item) {
+                part.leave_out(format!("{item} is left out, since it is {IN_OTHER_CLUSTER}"));
                 return (item, (part, Ok(())));
             }
 
-            let _turn = disks_in_use
-                .turn(local_disks(resource).map(|disk| (&disk.pool, &disk.image)).collect())
-                .await;
+            let _turn = disks_in_use.turn(self.locations(resource).collect()).await;
             let saved = self.save(item, resource, newest.get(item).copied(), &mut part).await;
             part.made += u64::from(saved.is_ok());
             (item, (part, saved))
@@ -467,12 +473,12 @@ async fn release_deselected(
     selection: &Selection,
     earlier: &[Backup],
 ) {
-    let disks = selection.items.values().flat_map(|resource| &resource.disks);
-    let selected = disks.map(|disk| (disk.pool.as_str(), disk.image.as_str())).collect();
+    let selected =
+        selection.items.values().flat_map(|resource| &resource.disks).map(Location::from).collect();
 
     let previous_run = earlier.last().map(Backup::time);
     let release_backup = async |backup: &Backup| {
-        if let Err(error) = release(&cluster.rados, repository, backup, &selected).await {
+        if let Err(error) = release(cluster, repository, backup, &selected).await {
             tracing::warn!("{} may keep a snapshot: {error:#}", backup.item);
         }
     };

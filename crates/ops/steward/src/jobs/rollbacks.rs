@@ -5,8 +5,8 @@
 
 use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
+use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
-use backup::disks::pool;
 use backup::partial_copy::{self, Content};
 use backup::replace::{self, Former};
 use cloud_api::compute::servers::Server;
@@ -47,9 +47,8 @@ pub async fn overwrites(image: &LocalImage) -> Result<Vec<Overwrite>, Errno> {
 async fn is_unfinished(cluster: &Cluster, disk: &Disk) -> anyhow::Result<bool> {
     let api = cloud::log_in(cluster.settings().await?.0.cloud.as_ref()).await?;
     let inventory = api.inventory().await?;
-    let has_disk = |resource: &&Resource| {
-        resource.disks.iter().any(|own| own.pool == disk.pool && own.image == disk.image)
-    };
+    let has_disk =
+        |resource: &&Resource| resource.disks.iter().any(|own| Location::from(own) == Location::from(disk));
 
     for server in inventory.servers.iter().filter(has_disk) {
         let details = api.show::<Server>(&server.id.as_str().into()).await?.details;
@@ -72,7 +71,7 @@ pub async fn check_left_over(cluster: &Cluster, disk: &Disk, undo: &Snap) -> any
     ensure!(!is_unfinished(cluster, disk).await.with_context(refusal)?, refusal());
 
     // A rollback that has ended only just now has taken its snapshot along.
-    let pool = pool(&cluster.rados, &disk.pool).await?;
+    let pool = cluster.pool_of(disk.into()).await?;
     let header = Header::load(&pool, &directory::id_of(&pool, &disk.image).await?, true).await?;
     ensure!(header.user_snap(name).is_ok_and(|snap| snap.info.id == undo.info.id), refusal());
     Ok(())
@@ -81,7 +80,7 @@ pub async fn check_left_over(cluster: &Cluster, disk: &Disk, undo: &Snap) -> any
 /// Fails unless the disk has been put to use since the copy of this staging image was broken off.
 pub async fn check_abandoned(cluster: &Cluster, disk: &Disk, staging_id: &str) -> anyhow::Result<()> {
     let refusal = || format!("{} may be half written: a restore into it has not ended", disk.image);
-    let pool = pool(&cluster.rados, &disk.pool).await?;
+    let pool = cluster.pool_of(disk.into()).await?;
     let former = Former::find(&pool, &disk.image).await?.with_context(refusal)?;
 
     let content = partial_copy::inspect(&pool, &former, staging_id).await.with_context(refusal)?;

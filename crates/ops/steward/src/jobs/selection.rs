@@ -12,9 +12,13 @@ use backup::{Backup, Repository};
 use backup_core::{Item, Kind};
 use cloud_api::compute::operator::Frozen;
 use cloud_client::Api;
+use levels::{Level, StorageLevel};
 use rados::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::{Job, Schedule, Selector};
+
+/// Why a backup leaves a disk out that [`Selection::reaches`] refuses.
+pub const IN_OTHER_CLUSTER: &str = "in another cluster, and the upgrade is not finalized";
 
 /// What a run works on.
 pub struct Selection {
@@ -30,6 +34,8 @@ pub struct Selection {
     pub templates: BTreeMap<Item, Template>,
     /// Buckets and file systems, which have no disks.
     pub trees: Trees,
+    /// Release 0.5 would take another cluster's disk in a backup for one of its own.
+    reaches_other_clusters: bool,
 }
 
 pub fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool {
@@ -92,17 +98,18 @@ pub fn check_selectors<'a>(
 /// False for a volume that has failed before it got its image.
 async fn may_have_data(cluster: &Cluster, volume: &Resource) -> anyhow::Result<bool> {
     let Some(disk) = volume.disks.first() else { return Ok(false) };
-    if disk.cluster.is_some() {
-        return Ok(true);
-    }
-
-    match rbd::directory::id_of(&pool(&cluster.rados, &disk.pool).await?, &disk.image).await {
+    match rbd::directory::id_of(&cluster.pool_of(disk.into()).await?, &disk.image).await {
         Err(Errno::ENOENT) => Ok(false),
         found => Ok(found.map(|_| true)?),
     }
 }
 
 impl Selection {
+    /// Whether a backup can have this disk.
+    pub fn reaches(&self, disk: &Disk) -> bool {
+        disk.cluster.is_none() || self.reaches_other_clusters
+    }
+
     async fn select_in_cloud(
         &mut self,
         run: &Run,
@@ -110,6 +117,8 @@ impl Selection {
         summary: &mut RunSummary,
     ) -> anyhow::Result<()> {
         let Schedule { job, select: selectors, .. } = run.schedule();
+        let reaches_other_clusters = cluster.level().await? >= StorageLevel::V5.number();
+        self.reaches_other_clusters = reaches_other_clusters;
         let api = self.api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?);
         let mut inventory = api.inventory().await?;
         hide_sandboxes(api, &mut inventory).await?;
@@ -137,9 +146,11 @@ impl Selection {
                 self.items.insert(item, resource.clone());
             } else if kind == Kind::Image && *job == Job::Backup {
                 match Template::of(api, &inventory, resource, selectors.contains(&Selector::Cloud)).await? {
-                    Some(template) if template.is_local() => _ = self.templates.insert(item, template),
+                    Some(template) if reaches_other_clusters || template.is_local() => {
+                        _ = self.templates.insert(item, template)
+                    }
                     Some(_) => {
-                        summary.leave_out(format!("{item} is left out, since it is in another cluster"));
+                        summary.leave_out(format!("{item} is left out, since it is {IN_OTHER_CLUSTER}"));
                         self.left_out.insert(item);
                     }
                     None => {}
@@ -163,6 +174,7 @@ impl Selection {
             left_out: BTreeSet::new(),
             templates: BTreeMap::new(),
             trees: Trees::select(run.schedule(), cluster, summary).await,
+            reaches_other_clusters: false,
         };
         if selectors.iter().any(Selector::needs_cloud) {
             selection.select_in_cloud(run, cluster, summary).await?;

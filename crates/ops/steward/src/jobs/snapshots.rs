@@ -9,6 +9,7 @@ use super::snapshot_limits::shortfalls;
 use super::{Run, RunSummary, zone};
 use crate::Cluster;
 use crate::cloud::{self, Resource, await_snapshot, await_status};
+use crate::other_clusters::Location;
 use anyhow::Context;
 use backup_core::Kind;
 use cloud_api::IdOf;
@@ -167,8 +168,7 @@ impl Series {
     }
 
     async fn of_rbd(&self, cluster: &Cluster, image: &Resource) -> anyhow::Result<Rotation> {
-        let image_specs = image.disks.iter().map(|disk| (disk.pool.as_str(), disk.image.as_str()));
-        with_images(&cluster.rados, image_specs, async |images| {
+        with_images(cluster, image.disks.iter().map(Location::from), async |images| {
             let image = &images[0];
             let mut rotation = Rotation::default();
             if let Err(error) = image.finish_snap_removals().await {

@@ -8,7 +8,6 @@ use super::Run;
 use crate::Cluster;
 use crate::cloud::{Disk, Inventory, Resource};
 use anyhow::Context;
-use backup::disks::pool;
 use backup::{Backup, Files, Repository};
 use backup_core::Item;
 use cloud_api::image::Image;
@@ -103,14 +102,16 @@ impl Template {
         for (id, disk) in &self.snapshots {
             let at_snapshot =
                 Open { snap: Some(format!("snapshot-{id}")), read_only: true, ..Open::default() };
-            let pool = pool(&cluster.rados, &disk.pool).await?;
+            let pool = cluster.pool_of(disk.into()).await?;
             let image = LocalImage::open(&pool, &disk.image, &at_snapshot).await;
             let image = image.with_context(|| format!("cannot open its snapshot {id}"))?;
 
-            let base = earlier.nodes.get(id).zip(earlier_disks.get(id));
+            let base = earlier_disks.get(id).filter(|old| old.cluster == disk.cluster);
+            let base = earlier.nodes.get(id).zip(base);
             let stored = repository.save_disk(id, run.at, &disk.pool, &image, base).await;
             image.close().await?;
-            let (node, description, bytes) = stored.with_context(|| format!("its snapshot {id}"))?;
+            let (node, mut description, bytes) = stored.with_context(|| format!("its snapshot {id}"))?;
+            description.cluster.clone_from(&disk.cluster);
 
             files.nodes.insert(id.clone(), node);
             saved.snapshots.insert(id.clone(), description);

@@ -291,7 +291,7 @@ impl Saver<'_> {
         let file_systems = FileSystems::read(self.cluster).await?;
         let settings = file_systems.get(name)?.settings(self.cluster).await;
         ensure!(file_systems.has_mds_for(name), "it has no MDS");
-        self.cluster.check_room_for_snapshot([settings.metadata_pool.as_str()])?;
+        self.cluster.check_room_for_snapshot([(None, settings.metadata_pool.as_str())]).await?;
 
         let earlier = match last {
             Some(last) => self.repository.saved_folder(last).await.ok(),

@@ -9,7 +9,7 @@ use super::plan::{Plan, Refused, Request, Target};
 use super::report::Restored;
 use super::server_in_place::FormerMachine;
 use anyhow::{Context, ensure};
-use backup::disks::{SNAPSHOT_PREFIX, pool};
+use backup::disks::SNAPSHOT_PREFIX;
 use backup::holders::Action;
 use backup::replace::{self, Former};
 use backup::{StagingImage, size};
@@ -87,7 +87,7 @@ impl Replacement<'_> {
                  loligo rbd snap rollback {snapshot}"
             )
         } else {
-            super::undo::advice(&image_spec, &former.id)
+            super::undo::advice(self.target.location(), &former.id)
         })
     }
 }
@@ -166,11 +166,8 @@ impl InPlace<'_> {
 
         if self.hold.is_none() {
             let now = self.request.plan(self.plan.api).await?;
-            let is_same = now.targets.iter().map(Target::image_spec).eq(self
-                .plan
-                .targets
-                .iter()
-                .map(Target::image_spec));
+            let is_same =
+                now.targets.iter().map(Target::location).eq(self.plan.targets.iter().map(Target::location));
             ensure!(is_same, "a volume has moved meanwhile");
         }
 
@@ -312,7 +309,7 @@ impl Restorer<'_> {
         let mut disks = Vec::new();
         for target in &plan.targets {
             self.repository.check_disk(target.node)?;
-            let pool = pool(&self.cluster.rados, &target.pool).await?;
+            let pool = self.cluster.pool_of(target.location()).await?;
             let former = Former::find(&pool, &target.image).await?;
             if let Some(former) = &former {
                 former.check_free(&pool, Action::RestoreInPlace).await?;

@@ -1,7 +1,6 @@
 //! Removes what a restore as a new one has created, after it has failed or was interrupted.
 
 use crate::Cluster;
-use backup::disks::pool;
 use cloud_api::IdOf;
 use cloud_api::compute::servers::Server;
 use cloud_api::network::ports::Port;
@@ -43,12 +42,12 @@ impl Leftovers<'_> {
     async fn has_data(&self, volume: &Volume) -> anyhow::Result<bool> {
         let inventory = self.api.inventory().await?;
         let listed = inventory.volumes.iter().find(|listed| listed.id == volume.id.as_str());
-        let disk = listed.and_then(|listed| listed.disks.iter().find(|disk| disk.cluster.is_none()));
+        let disk = listed.and_then(|listed| listed.disks.first());
         // An encrypted volume has its header from the start.
         let Some(disk) = disk.filter(|_| !volume.encrypted) else { return Ok(false) };
 
         let read_only = Open { read_only: true, ..Open::default() };
-        let pool = pool(&self.cluster.rados, &disk.pool).await?;
+        let pool = self.cluster.pool_of(disk.into()).await?;
         let image = match LocalImage::open(&pool, &disk.image, &read_only).await {
             Err(Errno::ENOENT) => return Ok(false),
             opened => opened?,

@@ -3,6 +3,7 @@
 use super::{Restorer, disks, exists};
 use crate::jobs::backups::{IMAGE_SNAPSHOT, with_images};
 use crate::jobs::templates::SavedTemplate;
+use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files};
@@ -25,7 +26,7 @@ fn snapshots_in<'a>(contents: impl Iterator<Item = &'a Files>) -> Snapshots {
     let mut snapshots = Snapshots::new();
     for files in contents {
         for (name, disk) in SavedTemplate::of(files).snapshots {
-            if let Some(node) = files.nodes.get(&name) {
+            if let Some(node) = files.nodes.get(&name).filter(|_| disk.cluster.is_none()) {
                 let of_image = snapshots.entry((disk.pool, disk.image)).or_default();
                 of_image.insert(disk.snapshot_id, (disk.snapshot, node.clone()));
             }
@@ -123,7 +124,7 @@ impl Restorer<'_> {
                 Ok(()) | Err(Errno::EEXIST) => protect(&images[0], IMAGE_SNAPSHOT).await,
                 Err(errno) => Err(errno.into()),
             };
-            with_images(rados, [(disk.pool.as_str(), disk.image.as_str())], seal).await?;
+            with_images(self.cluster, [disk.into()], seal).await?;
         }
         Ok(())
     }
@@ -143,7 +144,23 @@ impl Restorer<'_> {
         }
 
         let protect_it = async |images: &[LocalImage]| protect(&images[0], &disk.snapshot).await;
-        with_images(rados, [(disk.pool.as_str(), disk.image.as_str())], protect_it).await
+        with_images(self.cluster, [disk.into()], protect_it).await
+    }
+
+    /// Another cluster has not been lost with ours, and its disks are newer than their backups. Besides, only
+    /// the cloud knows its logins, and that does not run yet.
+    fn pass_over_other_clusters(&self, backup: &Backup, files: &mut Files) {
+        let snapshots = SavedTemplate::of(files).snapshots;
+        for disk in files.manifest.disks.values().chain(snapshots.values()).filter(|it| it.cluster.is_some())
+        {
+            self.report.note(&format!(
+                "{} goes on with {} as it is there. If that is lost, see `loligo backup restore {}`",
+                backup.item,
+                Location::from(disk),
+                backup.id.short()
+            ));
+        }
+        files.manifest.disks.retain(|_, disk| disk.cluster.is_none());
     }
 
     /// Restores the disks of several backups side by side, and gives the failures. A disk that several have
@@ -162,6 +179,7 @@ impl Restorer<'_> {
         for (backup, files) in backups.into_iter().zip(read) {
             match files {
                 Ok(mut files) => {
+                    self.pass_over_other_clusters(backup, &mut files);
                     files
                         .manifest
                         .disks
@@ -187,7 +205,7 @@ impl Restorer<'_> {
         failures.extend(results.into_iter().flatten());
 
         for (backup, files) in contents.iter().filter(|_| !self.is_dry_run) {
-            for disk in SavedTemplate::of(files).snapshots.values() {
+            for disk in SavedTemplate::of(files).snapshots.values().filter(|disk| disk.cluster.is_none()) {
                 if let Err(error) = self.finish_snapshot(disk).await {
                     self.report.leave_out(&backup.item, &format!("{error:#}"));
                 }

@@ -147,6 +147,7 @@ impl<'a> Blueprint<'a> {
             },
             name: saved["name"].as_str().map(str::to_owned),
             boot: Boot::of(saved),
+            was_elsewhere: disk.cluster.is_some(),
         };
         if !saved.is_null() || self.backup.item.kind != Kind::Server {
             return Ok(Some(plan));

@@ -44,6 +44,8 @@ pub struct VolumePlan<'a> {
     pub settings: VolumeSettings,
     pub name: Option<String>,
     pub boot: Boot,
+    /// The saved disk was in another cluster, which may be lost.
+    pub was_elsewhere: bool,
 }
 
 /// The sealed key of an encrypted volume. Older backups lack it, but their volume may still have it.
@@ -101,6 +103,15 @@ impl NewVolumes<'_> {
         Ok(id)
     }
 
+    /// Deletes the volume that an attempt has added to the first `count`, if it has got that far.
+    async fn forget_failed(&self, created: &mut Created, count: usize) -> anyhow::Result<()> {
+        if let Some(failed) = created.volumes.get(count) {
+            self.admin.delete(&IdOf::<Volume>::from(&failed.id)).await?;
+            created.volumes.truncate(count);
+        }
+        Ok(())
+    }
+
     /// Makes a volume like the saved one, which boots as `boot` says.
     pub async fn create(
         &self,
@@ -130,11 +141,19 @@ impl NewVolumes<'_> {
 
         // The zone may be gone, or may have no backend for the type any more.
         if made.is_err() && spec.availability_zone.take().is_some() {
-            if let Some(failed) = created.volumes.get(count) {
-                self.admin.delete(&IdOf::<Volume>::from(&failed.id)).await?;
-                created.volumes.truncate(count);
-            }
+            self.forget_failed(created, count).await?;
             self.audit.explain(text(&saved["id"]), "availability_zone", "that zone did not take the volume");
+            made = self.try_create(plan, &spec, created).await;
+        }
+
+        // The cloud has accepted the request, so neither a quota nor a right stands against the type.
+        let has_no_backend = made.is_err() && created.volumes.len() > count;
+        if has_no_backend && plan.was_elsewhere && settings.key.is_none() {
+            self.forget_failed(created, count).await?;
+            for field in ["volume_type", "volume_type_id"] {
+                self.audit.explain(text(&saved["id"]), field, "no backend of its type took the volume");
+            }
+            spec.volume_type = None;
             made = self.try_create(plan, &spec, created).await;
         }
         let id = made?;

@@ -2,6 +2,7 @@
 //! the run whose records are restored.
 
 use super::{Restorer, disks};
+use crate::other_clusters::Location;
 use crate::saved;
 use backup::{Backup, Files};
 use backup_core::{Item, Kind};
@@ -12,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const NAMED_MAX: usize = 20;
 
 /// What the cloud's records rely on. A rebuild, a move or another key gives a disk another id.
-fn shape(files: &Files) -> BTreeSet<(&str, &str, &str, u64)> {
-    disks(files).map(|(node, disk)| (&*disk.pool, &*disk.image, &*disk.image_id, node.size)).collect()
+fn shape(files: &Files) -> BTreeSet<(Location<'_>, &str, u64)> {
+    disks(files).map(|(node, disk)| (disk.into(), &*disk.image_id, node.size)).collect()
 }
 
 /// The project of each volume. The records would give a volume that has changed hands to its former owner.

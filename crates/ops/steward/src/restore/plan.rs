@@ -6,6 +6,7 @@ use super::observer::{Declined, Observer};
 use crate::Cluster;
 use crate::cloud::{self, Inventory, Resource, owner_id};
 use crate::contents::is_generated;
+use crate::other_clusters::Location;
 use crate::saved::{describe_volume, volume_label};
 use anyhow::{Context, anyhow, bail, ensure};
 use backup::{Backup, Files};
@@ -23,6 +24,8 @@ use steward_core::restores::NewVolume;
 pub struct Target<'a> {
     pub node: &'a Node,
     pub saved: &'a Disk,
+    /// The FSID of another cluster than our own.
+    pub cluster: Option<String>,
     pub pool: String,
     pub image: String,
     /// The least size of the new image.
@@ -38,6 +41,10 @@ pub struct Target<'a> {
 impl Target<'_> {
     pub fn image_spec(&self) -> String {
         format!("{}/{}", self.pool, self.image)
+    }
+
+    pub fn location(&self) -> Location<'_> {
+        Location { cluster: self.cluster.as_deref(), pool: &self.pool, image: &self.image }
     }
 
     pub fn held(&self) -> HeldDisk {
@@ -104,30 +111,26 @@ async fn holder(api: &Api, server: &Resource) -> anyhow::Result<Holder> {
     Ok(Holder { id: server.id.clone(), name: server.name.clone(), state })
 }
 
-fn has_image(resource: &Resource, pool: &str, image: &str) -> bool {
-    resource.disks.iter().any(|disk| disk.cluster.is_none() && disk.pool == pool && disk.image == image)
+fn has_image(resource: &Resource, at: Location<'_>) -> bool {
+    resource.disks.iter().any(|disk| Location::from(disk) == at)
 }
 
 /// Refuses an image of the cloud whose volume is busy, or whose server is not stopped. Also gives the id of
 /// its volume's encryption key.
-pub async fn check_replaceable(
-    api: &Api,
-    pool: &str,
-    image: &str,
-) -> anyhow::Result<(HeldDisk, Option<String>)> {
+pub async fn check_replaceable(api: &Api, at: Location<'_>) -> anyhow::Result<(HeldDisk, Option<String>)> {
     let inventory = api.inventory().await?;
     let mut claim = Claim::default();
-    let mut disk = HeldDisk { pool: pool.to_owned(), image: image.to_owned(), ..HeldDisk::default() };
+    let mut disk = HeldDisk { pool: at.pool.to_owned(), image: at.image.to_owned(), ..HeldDisk::default() };
 
-    if let Some(volume) = inventory.volumes.iter().find(|volume| has_image(volume, pool, image)) {
+    if let Some(volume) = inventory.volumes.iter().find(|volume| has_image(volume, at)) {
         claim.present = Some(volume_facts(&cloud::volume(api, &volume.id.as_str().into()).await?));
         disk.volume = Some(volume.id.clone());
     }
-    for server in inventory.servers.iter().filter(|server| has_image(server, pool, image)) {
+    for server in inventory.servers.iter().filter(|server| has_image(server, at)) {
         claim.holders.push(holder(api, server).await?);
         disk.servers.push(server.id.clone());
     }
-    claim.check().map_err(|refusal| Refused { disk: format!("{pool}/{image}"), refusal })?;
+    claim.check().map_err(|refusal| Refused { disk: at.to_string(), refusal })?;
     Ok((disk, claim.present.and_then(|volume| volume.key_id)))
 }
 
@@ -165,6 +168,7 @@ impl<'a> Request<'a> {
         let target = |(node, saved): (&'a Node, &'a Disk)| Target {
             node,
             saved,
+            cluster: saved.cluster.clone(),
             pool: saved.pool.clone(),
             image: saved.image.clone(),
             bytes: node.size,
@@ -188,10 +192,7 @@ impl<'a> Request<'a> {
         let saved = &self.files.manifest.settings["volumes"][&target.node.name];
         let new = self.new_volumes.iter().find(|new| new.device == target.node.name);
         let Some(id) = new.map(|new| new.id.as_str()).or(saved["id"].as_str()) else {
-            return Ok(inventory
-                .volumes
-                .iter()
-                .find(|volume| has_image(volume, &target.pool, &target.image)));
+            return Ok(inventory.volumes.iter().find(|volume| has_image(volume, target.location())));
         };
 
         let name = volume_label(saved);
@@ -218,8 +219,8 @@ impl<'a> Request<'a> {
         claim: &mut Claim,
     ) -> anyhow::Result<()> {
         target.description = describe_volume(&volume.id, &volume.name);
-        let disk = volume.disks.iter().find(|disk| disk.cluster.is_none());
-        let disk = disk.with_context(|| format!("{} is not in this cluster", target.description))?;
+        let disk = volume.disks.first().with_context(|| format!("{} has no backend", target.description))?;
+        target.cluster.clone_from(&disk.cluster);
         target.pool.clone_from(&disk.pool);
         target.image.clone_from(&disk.image);
         target.volume = Some(volume.id.clone());
@@ -258,8 +259,7 @@ impl<'a> Request<'a> {
         }
 
         let mut images = String::new();
-        for server in inventory.servers.iter().filter(|server| has_image(server, &target.pool, &target.image))
-        {
+        for server in Vec::from_iter(inventory.servers.iter().filter(|it| has_image(it, target.location()))) {
             if !self.may_touch(server) {
                 bail!(Declined::because(format!(
                     "{} is attached to a server of another project",
@@ -276,7 +276,7 @@ impl<'a> Request<'a> {
         }
 
         if target.volume.is_none() && target.servers.is_empty() {
-            let is_image = inventory.images.iter().any(|image| has_image(image, &target.pool, &target.image));
+            let is_image = inventory.images.iter().any(|image| has_image(image, target.location()));
             ensure!(
                 !is_image,
                 "{} is an image of the cloud, and never changes: use --to",

@@ -12,9 +12,10 @@ use super::report::{Report, Restored};
 use super::server_in_place::FormerMachine;
 use crate::check::RETURNING;
 use crate::cloud::owner_id;
+use crate::other_clusters::Location;
 use crate::{Cluster, cloud};
 use anyhow::{Context, anyhow, bail, ensure};
-use backup::disks::{SNAPSHOT_PREFIX, pool};
+use backup::disks::SNAPSHOT_PREFIX;
 use backup::holders::Action;
 use backup::replace::{self, FORMER_KEPT_DAYS, Former};
 use cloud_client::Api;
@@ -54,12 +55,13 @@ async fn check_key(pool: &Pool<Local>, id: &str, key_id: &str) -> anyhow::Result
     Ok(())
 }
 
-/// Says how to get back the image with this id, which has been replaced by another at `image_spec`.
-pub fn advice(image_spec: &str, id: &str) -> String {
-    let image_spec = quote(image_spec);
+/// Says how to get back the image with this id, which has been replaced by another.
+pub fn advice(at: Location<'_>, id: &str) -> String {
+    let image_spec = quote(&format!("{}/{}", at.pool, at.image));
+    let cluster = at.cluster.map(|fsid| format!(" --in-cluster {fsid}")).unwrap_or_default();
     format!(
         "  The former disk is safe in RBD's trash for {FORMER_KEPT_DAYS} days. To get it back, stop its users and run:\n    \
-         loligo backup undo-restore {image_spec} {id}"
+         loligo backup undo-restore {image_spec} {id}{cluster}"
     )
 }
 
@@ -110,10 +112,10 @@ struct CloudDisk {
 
 impl CloudDisk {
     /// Refuses one that is in use. It waits for the hold of a killed command to end.
-    async fn when_free(api: Api, pool: &str, image: &str) -> anyhow::Result<CloudDisk> {
+    async fn when_free(api: Api, at: Location<'_>) -> anyhow::Result<CloudDisk> {
         let deadline = Instant::now() + HOLD_WAIT;
         loop {
-            let checked = check_replaceable(&api, pool, image).await;
+            let checked = check_replaceable(&api, at).await;
             let refused = checked.as_ref().err().and_then(|error| error.downcast_ref::<Refused>());
             if refused.is_none_or(|refused| refused.refusal != Refusal::Restoring)
                 || Instant::now() > deadline
@@ -224,13 +226,14 @@ async fn return_machine(cloud: &CloudDisk, pool: &Pool<Local>, id: &str) -> anyh
     FormerMachine::forget(pool, id).await
 }
 
-/// Swaps the disk at `POOL[/NAMESPACE]/IMAGE` with its former image `id`. It can be repeated.
-pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str, report: &Report) -> anyhow::Result<()> {
-    let (pool_name, image) = image_spec.rsplit_once('/').context("write POOL/IMAGE")?;
-    let pool = pool(&cluster.rados, pool_name).await?;
+/// Swaps a disk with its former image `id`. It can be repeated.
+pub async fn undo(cluster: &Cluster, at: Location<'_>, id: &str, report: &Report) -> anyhow::Result<()> {
+    let image = at.image;
+    let image_spec = &format!("{}/{image}", at.pool);
+    let pool = cluster.pool_of(at).await?;
     let cloud_disk = async || -> anyhow::Result<Option<CloudDisk>> {
         let Some(link) = cluster.settings().await?.0.cloud else { return Ok(None) };
-        CloudDisk::when_free(cloud::log_in(Some(&link)).await?, pool_name, image).await.map(Some)
+        CloudDisk::when_free(cloud::log_in(Some(&link)).await?, at).await.map(Some)
     };
     let line = format!("{image_spec} is its former disk {id} again");
 
@@ -274,7 +277,7 @@ pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str, report: &Report
         {
             say::aside(&format!("the replaced disk keeps its snapshots {SNAPSHOT_PREFIX}*: {e}"));
         }
-        report.say(&advice(image_spec, &present.id))?;
+        report.say(&advice(at, &present.id))?;
     }
 
     if FormerMachine::find(&pool, id).await?.is_some()
