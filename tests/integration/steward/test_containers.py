@@ -148,7 +148,9 @@ def test_a_user_that_the_new_cluster_has_made_gets_its_keys_and_topics_and_no_st
     client(url, ("FORMER", "former-secret")).create_bucket(Bucket="diary")
     admin("webhook allow --network 127.0.0.1 --port 9")
     rules = admin("webhook list")
-    service_client("sns", url, keys, region_name="default").create_topic(Name="new", Attributes={"push-endpoint": "http://127.0.0.1:9/"})
+    service_client("sns", url, keys, region_name="default").create_topic(
+        Name="new", Attributes={"push-endpoint": "http://127.0.0.1:9/"}
+    )
 
     store = Store(tmp_path / "store", tmp_path / "key")
     store.backup("store add here")
