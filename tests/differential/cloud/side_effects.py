@@ -27,6 +27,7 @@ CHANGES_SERVERS = re.compile(
     r"network (PUT|DELETE) /(ports|networks|security-groups)/\{\w+\}|network (POST|PUT|DELETE) /floatingips(/\{\w+\})?"
     r"|volume (DELETE /attachments/.*|POST /volumes/\{volume\}/action os-(force_)?(detach|delete))"
 )
+ENDS_TRANSFER = re.compile(r"volume (DELETE|POST) /(volume-transfers|os-volume-transfer)/\{\w+\}(/accept)?")
 
 
 def with_side_effects(calls: Sequence[Call]) -> list[Call]:
@@ -44,8 +45,16 @@ def with_side_effects(calls: Sequence[Call]) -> list[Call]:
             shelved |= named
 
         services = changed_services(call, has_own_volumes, is_shelved=not named.isdisjoint(shelved))
-        widened.append(replace(call, changes=(*call.changes, *(f"{service}/unnamed/" for service in services))))
+        changes = (*call.changes, *(f"{service}/unnamed/" for service in services), *offered_volumes(call))
+        widened.append(replace(call, changes=changes))
     return widened
+
+
+def offered_volumes(call: Call) -> list[str]:
+    """The end of a transfer changes its volume, which the call does not name."""
+    if not ENDS_TRANSFER.fullmatch(call.operation):
+        return []
+    return [scope for scope in call.uses if scope.startswith("volume/volume")]
 
 
 def changed_services(call: Call, has_own_volumes: bool, is_shelved: bool) -> Iterator[str]:
