@@ -19,7 +19,7 @@ HARDWARE = {
     "hw_tpm_version": Often("2.0"),
     "os_type": Maybe("linux"),
 }
-DRIVE = {"disk_bus": Maybe("sata", "scsi", "virtio"), "tag": Maybe("{name}"), "delete_on_termination": Maybe(True)}
+DRIVE = {"disk_bus": Often("sata", "scsi", "virtio"), "tag": Maybe("{name}"), "delete_on_termination": Maybe(True)}
 VOLUME = {"source_type": "volume", "destination_type": "volume"}
 ROOT = Mix(DRIVE, {"boot_index": 0, "source_type": "image", "destination_type": "volume", "uuid": "{image}", "volume_size": 1})
 DATA = Mix(One(DRIVE, DRIVE, {"device_type": "cdrom"}), VOLUME, {"uuid": "{volume}", "boot_index": -1})
@@ -62,6 +62,14 @@ NEW_IMAGE, UPLOAD = of(
     "compute",
     [Op("POST /servers rich", {"server": SERVER, "os:scheduler_hints": Maybe({"group": "{server_group}"})}, makes="server")],
 )
+PORT = {
+    "network_id": "{network}",
+    "admin_state_up": Often(BOOL),
+    "dns_name": Maybe("{name}"),
+    "qos_policy_id": Maybe("{qos_policy}"),
+    "extra_dhcp_opts": Maybe([{"opt_name": "bootfile-name", "opt_value": "boot"}]),
+}
+[NEW_PORT] = of("network", [Op("POST /ports rich", {"port": Mix(NAMED, PORT)}, makes="port")])
 [NEW_VOLUME] = of(
     "volume",
     [Op("POST /volumes rich", {"volume": Mix(NAMED, {"size": 1, "volume_type": Maybe("{volume_type}")})}, makes="volume")],
@@ -98,6 +106,15 @@ RELEVANT = re.compile(
 # These leave a thing in a state in which it has no backup, copy whole disks, or only concern a running guest.
 UNSUITED = re.compile(r"resetState|evacuate|createImage|createBackup|[cC]onsole|crash|quota|/backups|transfer|attachments$")
 DECK = [operation for operation in OPERATIONS if RELEVANT.fullmatch(operation.title)] + FURTHER
+# What a project has beside its servers.
+FURNITURE = [
+    operation
+    for operation in OPERATIONS
+    if operation.method == "POST"
+    and (
+        operation.service == "network" and operation.makes or operation.makes in ("keypair", "server_group", "volume", "snapshot")
+    )
+]
 
 
 class Builder(Draw):
@@ -134,12 +151,13 @@ class Builder(Draw):
     def make_server(self) -> Thing:
         """Some draws ask for hardware that does not go together."""
         volume = self.make_volume()
+        port = self.attempt(NEW_PORT)
         for _ in range(20):
             image = self.attempt(NEW_IMAGE)
             assert image, "no image was made"
             self.attempt(UPLOAD, [image])
 
-            if server := self.attempt(NEW_SERVER, [image, volume]):
+            if server := self.attempt(NEW_SERVER, [image, volume, *filter(None, [port])]):
                 link([server, image])
                 self.attempt(called("server_port")[0], [server])
                 return server
@@ -159,6 +177,10 @@ class Builder(Draw):
             is_admin = operation.title.startswith("network PUT /ports") and self.random.random() < 0.25
             focus = [thing for thing in [self.subject, *self.subject.links] if not thing.is_fixed]
             self.attempt(operation, focus, "admin" if is_admin else "owner")
+
+    def furnish(self, count: int) -> None:
+        for _ in range(count):
+            self.attempt(self.choose(FURNITURE))
 
     def take_away(self, *kinds: str) -> None:
         """Deletes some things of these kinds, as far as the cloud lets it."""

@@ -6,8 +6,9 @@ repeat another fact under another name.
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from subprocess import CompletedProcess
 from typing import Any
 
 from harness.cloud import Json
@@ -46,6 +47,15 @@ FOLLOWS = {
     "password": ["posted_password"],
 }
 
+# The word by which the result of a bucket's restore names a difference, and what may then differ.
+OF_BUCKETS = {
+    "lifecycle rules": re.compile("GetBucketLifecycle.*|.*/x-amz-expiration"),
+    "notifications": re.compile("GetBucketNotification.*"),
+    "temporary URLs": re.compile(".*/x-container-meta-temp-url-key.*"),
+    # It decides on each request.
+    "policy": re.compile(".*"),
+}
+
 ABSENT = object()
 
 
@@ -58,6 +68,20 @@ class Result:
     notes: list[str]
     # The new server or volume.
     item: str = ""
+
+    @classmethod
+    def of_command(cls, ended: CompletedProcess[bytes]) -> "Result":
+        """Of one that had `--json`."""
+        assert ended.stdout, ended.stderr.decode()
+        return cls.of_document(ended, json.loads(ended.stdout))
+
+    @classmethod
+    def of_document(cls, ended: CompletedProcess[bytes], document: Json) -> "Result":
+        left_out = [f"{entry['item']}: {entry['reason']}" for entry in document["not_restored"]]
+        assert left_out or ended.returncode == 0, ended.stderr.decode()
+
+        item = document["restored"][-1].get("id", "") if document["restored"] else ""
+        return cls(ended.returncode == 0, left_out, document.get("notes", []), item)
 
     def about(self, part: Part) -> str:
         return "\n".join(text for text in self.left_out + self.notes if any(label in text for label in part.labels))
@@ -166,3 +190,40 @@ def judge_others(before: Json, after: Json) -> list[str]:
     """A restore changes no other record."""
     changed = [(record, differences(shown, after.get(record))) for record, shown in before.items()]
     return [f"the restore has changed {'/'.join(path)} of {record}" for record, found in changed for path, _, _ in found]
+
+
+def judge_status(result: Result, obstacles: Sequence[str] = ()) -> list[str]:
+    """A restore may leave out only what has an obstacle, and then must fail."""
+    needless = [text for text in result.left_out if not any(name in text for name in obstacles)]
+    wrong = [f"it has left out without need: {text}" for text in needless]
+    if result.is_whole == bool(result.left_out):
+        wrong.append("its status does not say whether it is whole")
+    return wrong
+
+
+def exact_differences(before: Any, after: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Each with its path. Not even a record's id or times may differ."""
+    if isinstance(before, dict) and isinstance(after, dict):
+        for key in sorted(before.keys() | after.keys()):
+            yield from exact_differences(before.get(key, "absent"), after.get(key, "absent"), f"{path}/{key}")
+    elif before != after:
+        yield path[1:], f"was {before!r:.1000}, and is {after!r:.1000}"
+
+
+def judge_exactly(what: str, before: Json, after: Json) -> list[str]:
+    return [f"{what}: {path} {change}" for path, change in exact_differences(before, after)]
+
+
+def judge_bucket(before: Json, after: Json, result: Result) -> list[str]:
+    """The differences that the result does not name."""
+    said = "\n".join(result.notes + result.left_out)
+    named = [pattern for word, pattern in OF_BUCKETS.items() if word in said]
+    found = exact_differences(before, after)
+    return [f"{path} {change}" for path, change in found if not any(pattern.fullmatch(path) for pattern in named)]
+
+
+def judge_records(before: Json, after: Json, said: str) -> list[str]:
+    """Of a whole cloud. `said` is what its restore has printed."""
+    if "snapshots were in no backup" in said:
+        before = before | {"/snapshots/detail": {}}
+    return [f"{'/'.join(path)} was {old}, and is {new}" for path, old, new in differences(before, after)]

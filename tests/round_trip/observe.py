@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import json
 import random
 from dataclasses import dataclass
 
@@ -13,6 +14,14 @@ from round_trip.site import Site
 BLOCK = 64 << 10
 # The cloud makes these disks anew, so their content is in no restore.
 GENERATED = (".config", ".swap", ".rescue")
+COLLECTIONS = {
+    "network": "/networks /subnets /subnetpools /address-scopes /routers /ports /trunks /floatingips /security-groups "
+    "/qos/policies /rbac-policies",
+    "compute": "/flavors/detail?is_public=None /os-server-groups?all_projects=1 /os-aggregates",
+    "volume": "/volumes/detail?all_tenants=1 /snapshots/detail?all_tenants=1 /types",
+    "image": "/images?limit=1000",
+    "identity": "/users /projects /roles /role_assignments",
+}
 
 
 @dataclass
@@ -52,15 +61,19 @@ def content(site: Site, spec: str) -> Json:
         return {"size": image.size(), "blocks": blocks}
 
 
+def mark(site: Site, spec: str, draw: random.Random) -> None:
+    pool, name = spec.split("/")
+    with site.rados.open_ioctx(pool) as ioctx, rbd.Image(ioctx, name) as image:
+        # Each chunk with data costs a backup its hash, so most marks go into the first.
+        chunk = draw.choice([0, 0, 0, image.size() - 2 * BLOCK]) if image.size() > 2 * BLOCK else 0
+        image.write(draw.randbytes(100), chunk + draw.randrange(min(BLOCK, image.size() - 100)))
+
+
 def scribble(site: Site, sight: Sight, draw: random.Random) -> None:
     """Does what a guest would: writes to its disks, its TPM and its firmware's variables."""
     for disk in sight.disks:
-        pool, name = disk.image.split("/")
-        if not name.endswith(GENERATED):
-            with site.rados.open_ioctx(pool) as ioctx, rbd.Image(ioctx, name) as image:
-                # Each chunk with data costs a backup its hash, so most marks go into the first.
-                chunk = draw.choice([0, 0, 0, image.size() - 2 * BLOCK]) if image.size() > 2 * BLOCK else 0
-                image.write(draw.randbytes(100), chunk + draw.randrange(min(BLOCK, image.size() - 100)))
+        if not disk.image.endswith(GENERATED):
+            mark(site, disk.image, draw)
 
     if sight.server and (hardware := sight.server.facts.get("host", {}).get("hardware")):
         state = base64.b64encode(draw.randbytes(300)).decode()
@@ -143,3 +156,14 @@ def see_others(site: Site, involved: set[str]) -> Json:
     bound = [found for found in floating if found["port_id"] and found["port_id"] not in involved]
     records = [*site.servers(), *site.volumes(), *site.ports(), *bound]
     return {record["id"]: record for record in records if record["id"] not in involved}
+
+
+def see_records(site: Site) -> Json:
+    """The cloud's collections but for its servers, each by its records' ids."""
+    seen = {}
+    for service, paths in COLLECTIONS.items():
+        for path in paths.split():
+            listed = next(value for value in site.ask(service, "GET", path).values() if isinstance(value, list))
+            listed = json.loads(json.dumps(listed).replace(site.admin.address, "cloud").replace(site.rados.get_fsid(), "fsid"))
+            seen[path.partition("?")[0]] = {record.get("id") or json.dumps(record): record for record in listed}
+    return seen

@@ -1,4 +1,4 @@
-"""A cloud with a steward and a store. Each seed gets two new projects in it."""
+"""A cloud with a steward and a store. It gains S3 and files when a trip asks for them."""
 
 import urllib.parse
 from collections.abc import Mapping
@@ -11,14 +11,19 @@ from differential.cloud import facts
 from differential.cloud.templates import FILE
 from differential.engine.calls import Answer, Call, Names
 from differential.engine.sides import Side
+from differential.s3.servers import loligo_side
+from differential.s3.stores import Loligo
 from harness.backups import Store, User
 from harness.cloud import IMAGES, Json
-from harness.cluster import Cluster
+from harness.cluster import Cluster, read_exports
+from harness.file_system import Mounts
 from harness.wait import wait_for
 
 PREFIXES = {"image": "/image/v2", "network": "/network/v2.0", "compute": "/compute/v2.1", "volume": "/volume/v3/{}"}
+PREFIXES["identity"] = "/identity/v3"
 VERSIONS = {"compute": "2.96", "volume": "3.70"}
 STORE = "trips"
+SMALL = "--osds 1 --osd-size 16G"
 IMAGE = bytes(range(256)) * 2
 ISO = (bytes(16 * 2048) + b"\1CD001\1").ljust(1 << 16, b"\0")
 # The statuses that end by themselves.
@@ -29,24 +34,63 @@ OFFICE_NET = 3
 
 class Site(Side):
     def __init__(self, cluster: Cluster, folder: Path) -> None:
-        cluster.up("--osds 1 --osd-size 16G")
+        cluster.up(SMALL)
         cluster.configure_cloud("[identity]\npassword_hash_rounds = 4")
         cluster.up("--cloud --empty --fake-hypervisor --fake-vcpus 1000 --fake-memory 800G --steward")
 
-        self.cluster = cluster
+        self.connect(cluster)
         self.folder = folder
         self.admin = User.administrator(cluster.dir)
         self.users: dict[str, User] = {"admin": self.admin}
         self.worlds = 0
         self.shared = self.make_shared()
 
-        Store(folder / "store", folder / "key").backup("store add", STORE)
+        self.store = Store(folder / "store", folder / "key")
+        self.store.backup("store add", STORE)
         self.admin.await_steward()
+
+    def connect(self, cluster: Cluster) -> None:
+        """To its first cluster, or to one that it is restored into."""
+        self.cluster = cluster
         self.rados = rados.Rados(conffile=str(cluster.conf))
         self.rados.connect()
+        self.mounts = Mounts(cluster.dir)
+        self.s3: Loligo | None = None
+
+    def log_in_again(self) -> None:
+        """At the restored cloud, which has another address, and another password for `admin`."""
+        self.admin = User.administrator(self.cluster.dir)
+        address = {"OS_AUTH_URL": read_exports(self.cluster.dir / "openrc")["OS_AUTH_URL"]}
+        members = {caller: User(user.openrc | address) for caller, user in self.users.items() if caller != "admin"}
+        self.users = {"admin": self.admin} | members
+
+    def unmount(self) -> None:
+        self.mounts.close()
 
     def close(self) -> None:
+        self.unmount()
         self.rados.shutdown()
+
+    @property
+    def gateway(self) -> Loligo:
+        if not self.s3:
+            if not (self.cluster.dir / "s3rc").exists():
+                self.cluster.up("--s3")
+            self.s3 = loligo_side(self.cluster, self.admin)
+        return self.s3
+
+    @property
+    def files(self) -> Path:
+        """The root of the file system, in a mount of stock's client."""
+        if not self.mounts.clients:
+            if not any(daemon.startswith("mds.") for daemon in self.cluster.daemons()):
+                self.cluster.up("--fs")
+            self.mounts.mount("files")
+        return next(iter(self.mounts.clients))
+
+    def next_number(self) -> int:
+        self.worlds += 1
+        return self.worlds
 
     def request(self, caller: str, service: str, method: str, path: str, body: Any = None, **headers: str) -> tuple[int, Any]:
         user = self.users[caller]
@@ -97,12 +141,13 @@ class Site(Side):
         return names | {"host": hypervisor["service"]["host"], "admin.id": self.admin.user}
 
     def begin(self) -> Mapping[str, str]:
-        self.worlds += 1
+        """Each seed gets two new projects."""
+        number = self.next_number()
         names = dict(self.shared)
 
         for net, project in enumerate("ab", start=1):
             caller = f"member_{project}"
-            user = self.users[caller] = self.admin.add_user(f"{caller}-{self.worlds}", f"{project}-{self.worlds}")
+            user = self.users[caller] = self.admin.add_user(f"{caller}-{number}", f"{project}-{number}")
             network = self.create("network", "/networks", "network", caller, name=f"network_{project}")
             subnet = self.create(
                 "network", "/subnets", "subnet", caller, network_id=network, cidr=f"10.{net}.0.0/20", ip_version=4

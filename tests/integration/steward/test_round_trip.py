@@ -34,7 +34,7 @@ def site(module_cluster, tmp_path_factory):
 @pytest.mark.parametrize("seed", seeds(range(200 if IS_LONG else 2)))
 def test_a_restore_names_each_difference(site, seed):
     wrong = ways.run(site, seed)
-    assert not wrong, "\n".join(wrong)
+    assert not wrong, "\n".join(wrong[:20])
 
 
 class Project:
