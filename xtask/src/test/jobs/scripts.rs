@@ -241,7 +241,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/restores", "ops cloud client", 200, 0.4),
     ("steward/restores_unfinalized", "ops cloud", 30, 0.5),
     ("steward/retention", "ops fs client", 30, 0.4),
-    ("steward/round_trip", "ops cloud host", 700, 0.6),
+    ("steward/round_trip", "ops cloud host fs gateway", 800, 0.6),
     ("steward/rules", "ops mon cloud host", 20, 0.5),
     ("steward/stores", "ops", 15, 0.3),
     ("steward/stores_s3", "ops wire", 380, 0.1),
