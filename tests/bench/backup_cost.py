@@ -1,14 +1,17 @@
 """What a scheduled backup of 4 MiB of changes costs the steward, as the disk, the store and the history grow tenfold.
 
-usage: LOLIGO=PROGRAM [STORE_GIB=46566] [DISK_GIB=16384] backup_cost.py FOLDER
+usage: PYTHONPATH=tests LOLIGO=PROGRAM [STORE_GIB=46566] [DISK_GIB=16384] backup_cost.py FOLDER
 
-The largest store has STORE_GIB, by default 50 TB, and 365 backups. Its data is synthetic, and takes about 400 bytes of
-disk for each 4 MiB. The disks are thin. Each run also expires one backup, and a figure is the median of five runs.
+The largest store has STORE_GIB, by default 50 TB, and 365 backups. Its data is synthetic, and lies in a mock of S3, which
+takes 400 bytes of memory for each 4 MiB. The disks are thin. Each run also expires one backup.
 
-The first run on a store fills the cache, lists all packs and prunes. It is shown for the largest store.
+A night's figure is the median of several runs. The first runs on a store fill the cache, list all packs and prune. They
+are shown for the largest store.
+
 The caller has network and process namespaces of its own.
 """
 
+import json
 import os
 import shutil
 import statistics
@@ -18,14 +21,16 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.cluster import Cluster, loligo
+from harness.memory_bucket import MemoryBucket
 from harness.process import run
-from harness.synthetic_store import SyntheticStore
+from harness.synthetic_store import SyntheticBucket
 
 FOLDER = Path(sys.argv[1])
 STORE_GIB = int(os.environ.get("STORE_GIB", "46566"))
 DISK_GIB = int(os.environ.get("DISK_GIB", "16384"))
 NIGHTS = 365
-ROUNDS = 5
+ROUNDS = 9
+LOGIN = ["--access-key", "any", "--secret-key-file", "secret"]
 
 
 class Cost(NamedTuple):
@@ -34,15 +39,9 @@ class Cost(NamedTuple):
     peak_mib: float
 
 
-class Measured(NamedTuple):
-    first: Cost
-    nightly: Cost
-    cache_mib: float
-
-
 def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    """By the clock that clock_getcpuclockid(3) gives. The ticks in /proc are too coarse for a run of 30 ms."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def peak_mib(pid: int) -> float:
@@ -73,28 +72,56 @@ def night(name: str) -> Cost:
     return Cost(time.monotonic() - began, cpu_seconds(pid) - cpu_before, peak_mib(pid))
 
 
-def measure(name: str, disk_gib: int, store_gib: int, nights: int) -> Measured:
+def prepare(name: str, disk_gib: int, store_gib: int, nights: int) -> Cost:
+    """Makes a disk, a store and a schedule of this name. Returns the cost of the first runs."""
     loligo("rbd create --size", f"{disk_gib}G", f"p/{name}")
-    loligo("backup store add", name, "--url", FOLDER / name, "--key-file", "key")
+    loligo("backup store add", name, "--url", f"{bucket.url}/{name}", *LOGIN, "--key-file", "key")
     loligo("schedule add", name, "backup", f"rbd:p/{name}", "--store", name, "--when", "every 5000w", "--keep", "last=1")
     loligo("backup create --store", name, f"rbd:p/{name}")
-    SyntheticStore(FOLDER / name, Path("key")).add_disk(store_gib, nights)
+    SyntheticBucket(bucket, name, Path("key")).add_disk(store_gib, nights)
 
     restart_steward()
-    opening = [night(name), night(name)]
-    first = Cost(sum(cost.seconds for cost in opening), sum(cost.cpu_seconds for cost in opening), opening[-1].peak_mib)
-    night(name)
+    costs = [night(name) for _ in range(3)]
+    return Cost(sum(cost.seconds for cost in costs), sum(cost.cpu_seconds for cost in costs), costs[-1].peak_mib)
 
+
+def nightly(name: str) -> Cost:
     restart_steward()
     costs = [night(name) for _ in range(ROUNDS)]
-    [cache] = cluster.dir.glob("steward*/**/cache")
-    cache_bytes = sum(file.stat().st_size for file in cache.glob("*/*"))
+    return Cost(*map(statistics.median, zip(*costs, strict=True)))
 
+
+def shorten_history(name: str, nights: int) -> None:
+    backups = json.loads(loligo("backup list --json --store", name, "old/disk"))
+    for backup in backups[nights:]:
+        del bucket.files[f"{name}/snapshots/{backup['id']}"]
+    night(name)
+
+
+def cache_folder() -> Path:
+    [cache] = cluster.dir.glob("steward*/**/cache")
+    return cache
+
+
+def remove(name: str) -> None:
     loligo("schedule remove", name)
     loligo("backup store remove", name)
-    for folder in FOLDER / name, cache:
-        shutil.rmtree(folder)
-    return Measured(first, Cost(*map(statistics.median, zip(*costs, strict=True))), cache_bytes / (1 << 20))
+    shutil.rmtree(cache_folder())
+    bucket.files.clear()
+    bucket.hollow.clear()
+
+
+def measure(name: str, disk_gib: int, store_gib: int, nights: int) -> Cost:
+    prepare(name, disk_gib, store_gib, nights)
+    cost = nightly(name)
+    remove(name)
+    return cost
+
+
+def compare(what: str, cost: Cost) -> None:
+    print(f"ten times the {what}, times the time\t{cost.seconds / base.seconds}")
+    print(f"ten times the {what}, times the CPU time\t{cost.cpu_seconds / base.cpu_seconds}")
+    print(f"ten times the {what}, times the memory\t{cost.peak_mib / base.peak_mib}", flush=True)
 
 
 def show(name: str, cost: Cost) -> None:
@@ -110,21 +137,21 @@ cluster = Cluster(FOLDER / "c")
 os.environ["CEPH_CONF"] = str(cluster.conf)
 cluster.up("--osds 1 --osd-size 2G --steward")
 cluster.create_pool("p")
+bucket = MemoryBucket()
+Path("secret").write_text("any")
 
 disk, store, history = DISK_GIB // 10, STORE_GIB // 10, NIGHTS // 10
-base = measure("base", disk, store, history).nightly
+base = measure("base", disk, store, history)
 show(f"a disk of {disk} GiB, a store of {store} GiB, {history} backups", base)
+compare("disk", measure("disk", DISK_GIB, store, history))
+compare("history", measure("history", disk, store, NIGHTS))
 
-tenfold = {"disk": (DISK_GIB, store, history), "store": (disk, STORE_GIB, history), "history": (disk, store, NIGHTS)}
-for what, sizes in tenfold.items():
-    cost = measure(what, *sizes).nightly
-    print(f"ten times the {what}, times the time\t{cost.seconds / base.seconds}")
-    print(f"ten times the {what}, times the CPU time\t{cost.cpu_seconds / base.cpu_seconds}")
-    print(f"ten times the {what}, times the memory\t{cost.peak_mib / base.peak_mib}", flush=True)
-
-largest = measure("largest", disk, STORE_GIB, NIGHTS)
 print(f"the largest store, GiB\t{STORE_GIB}")
-show("the largest store, a night", largest.nightly)
-show("the largest store, filling the cache and pruning", largest.first)
-print(f"the largest store, MiB of cache\t{largest.cache_mib}")
+show("the largest store, filling the cache and pruning", prepare("largest", disk, STORE_GIB, NIGHTS))
+show("the largest store, a night", nightly("largest"))
+cache_bytes = sum(file.stat().st_size for file in cache_folder().glob("*/*"))
+print(f"the largest store, MiB of cache\t{cache_bytes / (1 << 20)}")
+
+shorten_history("largest", history)
+compare("store", nightly("largest"))
 cluster.remove()

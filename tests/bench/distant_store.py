@@ -1,6 +1,6 @@
 """Backups into an S3 store that answers each request after 100 ms, beside those of restic and of release 0.4.
 
-usage: LOLIGO=PROGRAM [RELEASED=PROGRAM] [ROUNDS=3] [LARGE_MIB=1024] distant_store.py FOLDER
+usage: PYTHONPATH=tests LOLIGO=PROGRAM [RELEASED=PROGRAM] [ROUNDS=3] [LARGE_MIB=1024] distant_store.py FOLDER
 
 The store is a mock that keeps its files in memory and checks nothing, so that it leaves the processors to the backup.
 Half of each MiB of an image is random, and half is text. A night's change rewrites one run of 1 MiB in each disk.
@@ -12,16 +12,16 @@ Without RELEASED, only the large disk and the memory are measured.
 """
 
 import hashlib
-import http.server
 import json
 import os
 import statistics
 import subprocess
 import sys
-import threading
 import time
+from pathlib import Path
 from typing import NamedTuple
-from urllib.parse import parse_qs, urlsplit
+
+from harness.memory_bucket import MemoryBucket
 
 LOLIGO, RELEASED, FOLDER, MIB = os.environ["LOLIGO"], os.environ.get("RELEASED"), sys.argv[1], 1 << 20
 DELAY, ROUNDS = 0.1, int(os.environ.get("ROUNDS", "3"))
@@ -32,55 +32,6 @@ PROGRAMS = [LOLIGO, RELEASED] if RELEASED else [LOLIGO]
 os.chdir(FOLDER)
 os.environ["CEPH_CONF"] = f"{FOLDER}/c/ceph.conf"
 os.environ["XDG_CACHE_HOME"] = f"{FOLDER}/command-cache"
-files = {}
-
-
-class Store(http.server.BaseHTTPRequestHandler):
-    protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
-
-    def reply(self, status, body=b""):
-        time.sleep(self.server.delay)
-        self.send_response_only(status)
-        self.send_header("content-length", str(len(body)))
-        self.send_header("last-modified", "Thu, 01 Jan 2026 00:00:00 GMT")
-        self.send_header("etag", '"0"')
-        self.end_headers()
-        if self.command != "HEAD":
-            self.wfile.write(body)
-
-    def key(self):
-        return urlsplit(self.path).path.removeprefix("/bucket/")
-
-    def do_PUT(self):
-        files[self.key()] = self.rfile.read(int(self.headers["content-length"]))
-        self.reply(200)
-
-    def do_DELETE(self):
-        files.pop(self.key(), None)
-        self.reply(204)
-
-    def do_GET(self):
-        if prefix := parse_qs(urlsplit(self.path).query).get("prefix"):
-            fields = "<ETag>0</ETag><LastModified>2026-01-01T00:00:00Z</LastModified>"
-            found = [(key, len(body)) for key, body in files.copy().items() if key.startswith(prefix[0])]
-            text = "".join(f"<Contents><Key>{key}</Key><Size>{size}</Size>{fields}</Contents>" for key, size in found)
-            self.reply(200, f'<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{text}</ListBucketResult>'.encode())
-        elif not self.key():
-            self.reply(200)
-        elif self.key() not in files:
-            self.reply(404)
-        elif "range" in self.headers:
-            first, last = self.headers["range"].removeprefix("bytes=").split("-")
-            self.reply(206, memoryview(files[self.key()])[int(first) : int(last) + 1 if last else None])
-        else:
-            self.reply(200, files[self.key()])
-
-    do_HEAD = do_GET
-
-
-class Server(http.server.ThreadingHTTPServer):
-    request_queue_size = 64
-    delay = DELAY
 
 
 class Cost(NamedTuple):
@@ -100,13 +51,16 @@ def machine_ticks():
 
 def run(line):
     idle_before, all_before = machine_ticks()
-    began, process = time.monotonic(), subprocess.Popen(["bash", "-ec", line], stdout=sys.stderr)
+    began = time.monotonic()
+    # A child of this process would report its parent's peak, which has the store's files.
+    process = subprocess.Popen(["time", "-f", "%M", "-o", "peak", "bash", "-ec", line], stdout=sys.stderr)
     _, status, usage = os.wait4(process.pid, 0)
     assert status == 0, line
 
     idle_after, all_after = machine_ticks()
     busy = 1 - (idle_after - idle_before) / max(1, all_after - all_before)
-    return Cost(time.monotonic() - began, usage.ru_maxrss / 1024, usage.ru_utime + usage.ru_stime, 100 * busy)
+    peak_mib = int(Path("peak").read_text()) / 1024
+    return Cost(time.monotonic() - began, peak_mib, usage.ru_utime + usage.ru_stime, 100 * busy)
 
 
 def hashing_seconds():
@@ -137,9 +91,9 @@ def save(program, selector):
 
 
 def empty_stores():
-    files.clear()
+    server.files.clear()
     for name in "ours", "theirs":
-        place = f"--url s3:http://127.0.0.1:{server.server_port}/bucket/{name} --access-key a --secret-key-file secret"
+        place = f"--url {server.url}/{name} --access-key a --secret-key-file secret"
         run(f"{LOLIGO} backup store remove {name} 2>/dev/null || :; {LOLIGO} backup store add {name} {place} --key-file key")
 
 
@@ -152,7 +106,7 @@ def restore():
 
 def by_restic():
     """The costs of its backup and of its restore."""
-    restic = f"restic -q --cache-dir cache -p key -o s3.region=any -r s3:http://127.0.0.1:{server.server_port}/bucket/restic"
+    restic = f"restic -q --cache-dir cache -p key -o s3.region=any -r {server.url}/restic"
     run(f"{restic} init")
     saved = run(f"set -o pipefail; {LOLIGO} rbd export --no-progress p/large - | {restic} backup --stdin")
     restored = run(f"{restic} restore latest --target back; {LOLIGO} rbd import --no-progress back/stdin p/back")
@@ -162,8 +116,7 @@ def by_restic():
 
 run(f"ip link set lo up; echo s >secret; {LOLIGO} up --dir c --osds 1 --osd-size 6G")
 run(f"{LOLIGO} ceph osd pool create p 8; {LOLIGO} ceph osd pool create site 8")
-server = Server(("127.0.0.1", 0), Store)
-threading.Thread(target=server.serve_forever, daemon=True).start()
+server = MemoryBucket()
 make_image("p/small", SMALL)
 make_image("p/large", LARGE)
 for n in range(DISKS if RELEASED else 0):

@@ -46,7 +46,7 @@ const TASKS: &[(&str, util::TaskFn)] = &[
         scripted::task("backup-cost", &["qemu-utils", "qemu-block-extra", "python3-cryptography"], args)
     }),
     ("--distant-store", |args| {
-        scripted::task("distant-store", &["qemu-utils", "qemu-block-extra", "restic"], args)
+        scripted::task("distant-store", &["qemu-utils", "qemu-block-extra", "restic", "time"], args)
     }),
     ("--import", |args| scripted::task("import", &["python3-bcrypt", "python3-rados"], args)),
     ("--compression", |args| {
