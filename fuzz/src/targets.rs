@@ -154,6 +154,7 @@ pub const ALL: &[Target] = &[
         samples: libvirt_core::fuzz::samples,
     },
     Target { name: "backup_files", run: Quiet(backup_core::fuzz), samples: backup_core::fuzz_samples },
+    Target { name: "backup_cache", run: Quiet(backup::fuzz_cache), samples: backup::fuzz_cache_samples },
     Target { name: "s3_parsers", run: Quiet(s3_core::fuzz::fuzz_parsers), samples: s3_core::fuzz::samples },
     Target {
         name: "iscsi_login",

@@ -46,6 +46,7 @@ mod workers;
 
 pub use cache::cache_folder;
 pub use in_flight::InFlight;
+pub use index::fuzz::{fuzz_cache, fuzz_cache_samples};
 pub use left_out::LeftOut;
 pub use limits::Limits;
 pub use lock::FoundLock;

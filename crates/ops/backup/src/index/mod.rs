@@ -3,6 +3,7 @@
 //! The index files are kept in the [cache](crate::cache) as a few sorted segments, and are searched there.
 //! Each lock compares them with a listing of `index`, and reads only the files that are new.
 
+pub(crate) mod fuzz;
 mod load;
 mod segment;
 mod table;

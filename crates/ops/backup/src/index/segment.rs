@@ -122,9 +122,14 @@ impl Batch {
         self.files += 1;
     }
 
-    pub fn write(mut self, folder: Option<&Path>) -> io::Result<Segment> {
+    pub fn sorted(mut self) -> Vec<Record> {
         self.records.sort_unstable();
-        Segment::write(folder, &|file| table::write(file, &mut self.records.iter().copied().map(Ok)))
+        self.records
+    }
+
+    pub fn write(self, folder: Option<&Path>) -> io::Result<Segment> {
+        let records = self.sorted();
+        Segment::write(folder, &|file| table::write(file, &mut records.iter().copied().map(Ok)))
     }
 }
 
@@ -138,7 +143,7 @@ pub struct Segment {
 }
 
 impl Segment {
-    fn open(table: Table) -> io::Result<Segment> {
+    pub fn open(table: Table) -> io::Result<Segment> {
         let table = Arc::new(table);
         let mut files = BTreeMap::new();
         for record in table.from([0; RECORD_BYTES]) {
@@ -153,6 +158,15 @@ impl Segment {
                 number_of(&record),
                 (id_of(&record), Totals { file_bytes, blobs, packs, pack_bytes }),
             );
+        }
+
+        // The sums of the totals must not overflow.
+        let is_plausible = |totals: &Totals| totals.blobs.max(totals.packs) <= table.count as u64;
+        if !files.values().all(|(_, totals)| is_plausible(totals))
+            || !files.keys().copied().eq(0..files.len())
+        {
+            table.discard();
+            return Err(table::damaged());
         }
 
         Ok(Segment { table, is_live: vec![true; files.len()].into(), files: Arc::new(files) })
@@ -251,7 +265,17 @@ impl Segment {
         let is_live = self.is_live.clone();
         let is_within = move |record: &Record| record[..FIELDS_AT] <= last[..];
         let within = self.table.from(first).take_while(move |read| read.as_ref().map_or(true, is_within));
-        within.filter(move |read| read.as_ref().map_or(true, |record| is_live[number_of(record)]))
+
+        let table = self.table.clone();
+        let if_live = move |read: io::Result<Record>| {
+            let record = read?;
+            let Some(is_live) = is_live.get(number_of(&record)) else {
+                table.discard();
+                return Err(table::damaged());
+            };
+            Ok(is_live.then_some(record))
+        };
+        within.map(if_live).filter_map(Result::transpose)
     }
 
     fn packs(&self, first: Id, last: Id) -> impl Iterator<Item = io::Result<Record>> + use<> {

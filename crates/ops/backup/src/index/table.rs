@@ -26,7 +26,7 @@ fn checksum(bytes: &[u8], page: usize) -> [u8; CHECKSUM_BYTES] {
     (crc(bytes) ^ !(page as u32)).to_le_bytes()
 }
 
-fn damaged() -> io::Error {
+pub fn damaged() -> io::Error {
     io::Error::new(ErrorKind::InvalidData, "a file of the index's cache is damaged")
 }
 
@@ -35,7 +35,7 @@ pub fn is_damage(error: &io::Error) -> bool {
 }
 
 /// Writes records that are sorted.
-pub fn write(file: &File, records: &mut dyn Iterator<Item = io::Result<Record>>) -> io::Result<()> {
+pub fn write(file: impl Write, records: &mut dyn Iterator<Item = io::Result<Record>>) -> io::Result<()> {
     let mut output = BufWriter::with_capacity(64 * PAGE_BYTES, file);
     let mut trailer = Vec::new();
     let mut page = Vec::with_capacity(PAGE_BYTES);
@@ -68,7 +68,8 @@ pub struct Table {
     file: File,
     /// `None` for one in memory.
     pub path: Option<PathBuf>,
-    count: usize,
+    /// Of its records.
+    pub count: usize,
     fences: Vec<u8>,
 }
 
@@ -82,6 +83,11 @@ impl Table {
         let count = trailer.split_off(pages * FENCE_BYTES);
         table.count = u64::from_le_bytes(count.try_into().map_err(|_| damaged())?) as usize;
         table.fences = trailer;
+
+        if table.count.div_ceil(PAGE_RECORDS) != pages {
+            table.discard();
+            return Err(damaged());
+        }
         Ok(table)
     }
 
