@@ -108,13 +108,20 @@ impl<'a> Steward<'a> {
         if entry.field_of_level_4().is_some() {
             self.require_level_4().await?;
         }
+        if entry.field_of_level_5().is_some() && self.level().await? < StorageLevel::V5.number() {
+            return Err(Fault::conflict("This needs format level 5. Finalize the upgrade first."));
+        }
         self.manager.set_key(&T::key(name), entry).await
+    }
+
+    async fn level(&self) -> Result<u16, Fault> {
+        let status: levels::Status = self.manager.query(json!({"prefix": "format-level status"})).await?;
+        Ok(status.in_use)
     }
 
     /// False until an upgrade to format level 4 is finalized.
     pub async fn has_level_4(&self) -> Result<bool, Fault> {
-        let status: levels::Status = self.manager.query(json!({"prefix": "format-level status"})).await?;
-        Ok(status.in_use >= StorageLevel::V4.number())
+        Ok(self.level().await? >= StorageLevel::V4.number())
     }
 
     /// Refuses something that the previous release would not read.

@@ -18,14 +18,19 @@ use web::format::escape;
 use web::{Action, Block, Cell, Field, Form, Page, Response, Row, Tone, Visit};
 
 /// Each job, with the last segment of its form's URL and the form's title.
-const JOBS: [(Job, &str, &str); 4] = [
+const JOBS: [(Job, &str, &str); 5] = [
     (Job::Backup, "new", "Schedule a backup"),
     (Job::Snapshot, "new-snapshot", "Schedule snapshots"),
+    (Job::Drill, "new-drill", "Schedule a drill"),
     (Job::Verify, "new-verify", "Schedule a verification"),
     (Job::Prune, "new-prune", "Schedule pruning"),
 ];
 
-/// True for a job that selects something, and keeps some of what it makes.
+fn has_selectors(job: Job) -> bool {
+    matches!(job, Job::Backup | Job::Snapshot | Job::Drill)
+}
+
+/// True for a job that keeps some of what it makes.
 fn makes_copies(job: Job) -> bool {
     matches!(job, Job::Backup | Job::Snapshot)
 }
@@ -123,7 +128,7 @@ async fn fields(steward: &Steward<'_>, old: &Schedule) -> Result<Vec<Field>, Fau
         fields.push(old.store.iter().fold(store, Field::value));
     }
 
-    if makes_copies(old.job) {
+    if has_selectors(old.job) {
         fields.extend(selection::fields(steward, old).await?);
     }
     fields.extend(times::calendar_fields(old));
@@ -143,8 +148,10 @@ fn read(steward: &Steward<'_>, form: &Form, old: &Schedule) -> Result<Schedule, 
         return Err(Fault::bad_request("There is no such store."));
     }
 
-    if makes_copies(old.job) {
+    if has_selectors(old.job) {
         schedule.select = selection::read(form, &old.select)?;
+    }
+    if makes_copies(old.job) {
         schedule.keep = times::read_retention(form)?;
     }
     schedule.check().map_err(Fault::bad_request)?;

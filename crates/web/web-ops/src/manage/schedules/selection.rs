@@ -154,6 +154,14 @@ async fn choices(steward: &Steward<'_>, job: Job) -> Result<Vec<Choices>, Fault>
         group.truncate(CHOICES_MAX);
     }
 
+    // A drill is for servers.
+    if job == Job::Drill {
+        let [projects, servers, tags, _] = cloud_groups;
+        let mut groups = vec![wholes.collect(), projects, servers, tags];
+        groups.resize(GROUPS.len() - 1, Vec::new());
+        return Ok(groups);
+    }
+
     let pools = images::pools(manager, inventory.as_ref());
     let images = images::images(manager, &pools).await.into_iter().map(|(pool, image)| {
         let label = format!("{pool}/{image}");
@@ -185,7 +193,10 @@ pub async fn fields(steward: &Steward<'_>, schedule: &Schedule) -> Result<Vec<Fi
         fields.push(ticked.fold(Field::checks(name, title, boxes.clone()), Field::value));
     }
 
-    let hint = "For what has no box, such as fs:NAME:/PATH or pool:POOL/NAMESPACE.";
+    let hint = match schedule.job {
+        Job::Drill => "For what has no box, such as tag:TAG for a tag that no server has yet.",
+        _ => "For what has no box, such as fs:NAME:/PATH or pool:POOL/NAMESPACE.",
+    };
     fields.push(Field::text(TYPED, "Another selector").optional().about(&["selects nothing:"]).hint(hint));
     Ok(fields)
 }
