@@ -4,16 +4,13 @@ The guest is Debian's kernel with busybox. Each boot reports on its console what
 """
 
 import re
-import shutil
 import struct
-from pathlib import Path
 
 import pytest
 
 from harness.backups import SERVERS, Store, User
-from harness.built import GUEST_KERNEL
 from harness.cloud import IMAGES
-from harness.process import run
+from harness.uefi_guest import make_disk
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.long
@@ -83,31 +80,6 @@ poweroff -f
 """
 
 
-def make_disk():
-    """A FAT file system, whose script the firmware's shell runs."""
-    [version] = [modules.name for modules in (GUEST_KERNEL / "lib/modules").iterdir()]
-    root = Path("root").absolute()
-    modules = root / "lib/modules" / version
-    for folder in "bin", "dev", "proc", "sys", modules:
-        (root / folder).mkdir(parents=True)
-
-    shutil.copy(GUEST_KERNEL / "bin/busybox", root / "bin")
-    (root / "init").write_text(INIT)
-    (root / "init").chmod(0o755)
-    needed = run(f"modprobe -C /dev/null -S {version} --show-depends -a {MODULES}", "-d", GUEST_KERNEL)
-    for file in re.findall(r"(?m)^insmod (\S+)", needed):
-        shutil.copy(file, modules)
-    run("depmod -b", root, version)
-    run("cpio --create --format=newc -D", root, "-O", "initrd", stdin=run("find", root, "-mindepth", 1, "-printf", "%P\n"))
-
-    shutil.copy(GUEST_KERNEL / f"boot/vmlinuz-{version}", "linux.efi")
-    flags = "initrd=initrd console=ttyS0 quiet panic=-1 no_timer_check cryptomgr.notests mitigations=off"
-    Path("startup.nsh").write_text(f"fs0:\r\nlinux.efi {flags}\r\n")
-    run("mkfs.fat -C disk 24576")
-    run("mcopy -i disk linux.efi initrd startup.nsh ::")
-    return Path("disk").read_bytes()
-
-
 def report(user, server):
     """What the guest says in the boot that has begun."""
     user.until("server", server, "SHUTOFF")
@@ -119,19 +91,6 @@ def boot(user, server):
     user.ok("POST", f"{SERVERS}/{server}/action", {"os-start": None})
     wait_until("the guest to start", lambda: user.find("server", server)["status"] == "ACTIVE")
     return report(user, server)
-
-
-@pytest.fixture
-def emulated(tmp_path):
-    """Hides KVM in the mounts of this run, as the demo does. `up` would else build a guest to try it."""
-    has_kvm = Path("/dev/kvm").exists()
-    if has_kvm:
-        (tmp_path / "kvm").touch(mode=0)
-        run("mount --bind", tmp_path / "kvm", "/dev/kvm")
-
-    yield
-    if has_kvm:
-        run("umount /dev/kvm")
 
 
 def test_a_deleted_guest_returns_with_its_addresses_and_unseals_what_it_sealed(emulated, own_cluster, tmp_path):
@@ -151,7 +110,7 @@ def test_a_deleted_guest_returns_with_its_addresses_and_unseals_what_it_sealed(e
     ann = admin.add_user("ann", "ann")
     hardware = {"hw_firmware_type": "uefi", "hw_machine_type": "q35", "hw_tpm_version": "2.0"}
     image = ann.ok("POST", IMAGES, {"name": "guest", "disk_format": "raw", "container_format": "bare"} | hardware)["id"]
-    ann.ok("PUT", f"{IMAGES}/{image}/file", make_disk())
+    ann.ok("PUT", f"{IMAGES}/{image}/file", make_disk(INIT, MODULES))
 
     networks = []
     for cidr in "10.9.0.0/24", "10.1.0.0/24":
