@@ -10,7 +10,7 @@ import rbd
 from harness.backups import Store
 from harness.cluster import loligo
 from harness.process import run
-from harness.synthetic_store import SyntheticStore
+from harness.synthetic_store import SyntheticFolder
 
 MIB = 1 << 20
 GIB = 1 << 30
@@ -45,6 +45,12 @@ class Disk:
     def heads(self, name):
         with rbd.Image(self.ioctx, name, read_only=True) as image:
             return image.size(), {chunk: image.read(chunk * CHUNK, 16) for chunk in self.used}
+
+    def begin_rollback(self, snap):
+        """What stock's rollback does first, and all that it leaves if it is killed then."""
+        with rbd.Image(self.ioctx, "disk", read_only=True) as image:
+            head = f"rbd_object_map.{image.id()}"
+            self.ioctx.write_full(head, self.ioctx.read(f"{head}.{image.snap_get_id(snap):016x}"))
 
     def save(self):
         return self.store.backup("create", f"rbd:{self.spec}")
@@ -96,6 +102,52 @@ def test_a_rollback_by_stock_is_saved_though_its_map_calls_the_changes_clean(ioc
     assert store.backup("dump", store.newest(), "disk")[75 * CHUNK :].startswith("old")
 
 
+@pytest.mark.parametrize("target", ["before the backup", "after the backup", "before any backup"])
+def test_writes_that_a_killed_rollback_has_made_the_map_forget_are_saved(cluster, ioctx, pool, store, target):
+    """The target's map has no mark of a change, the written chunks are not among the first ones, and the snapshots go."""
+    disk = Disk(ioctx, pool, store, 2000 * CHUNK)
+    disk.write("old", *range(70))
+    if target == "after the backup":
+        disk.save()
+    for name in "older", "target":
+        run("rbd snap create --no-progress", f"{disk.spec}@{name}")
+    if target == "before the backup":
+        disk.save()
+
+    disk.write("new", 69, 1500)
+    disk.begin_rollback("target")
+    for name in "target", "older":
+        run("rbd snap rm --no-progress", f"{disk.spec}@{name}")
+    disk.write("later", 100)
+    disk.save()
+    disk.assert_restores()
+
+    disk.save()
+    before = requests(cluster)
+    disk.save()
+    assert requests(cluster) - before < 1000, "the maps are trusted again"
+
+
+def test_snapshots_and_a_second_store_in_between_leave_the_maps_trusted(cluster, ioctx, pool, store, tmp_path):
+    other = Store(tmp_path / "other", tmp_path / "key")
+    other.backup("store add other")
+    disk = Disk(ioctx, pool, store, 2000 * CHUNK)
+    disk.write("old", 1, 2)
+    disk.save()
+
+    before = requests(cluster)
+    for chunk in 2, 3:
+        disk.write("new", chunk)
+        run("rbd snap create --no-progress", f"{disk.spec}@{chunk}")
+    run("rbd snap rm --no-progress", f"{disk.spec}@3")
+    run("rbd resize --no-progress --size 10G", disk.spec)
+    other.backup("create", f"rbd:{disk.spec}")
+    loligo("backup store remove other")
+
+    assert " 8.0 MiB read" in disk.save()
+    assert requests(cluster) - before < 1500, "the disk has 2,560 possible objects"
+
+
 def test_writes_that_no_map_has_seen_are_saved(ioctx, pool, store):
     disk = Disk(ioctx, pool, store, 10 * CHUNK)
     disk.write("old", 1, 2)
@@ -125,8 +177,9 @@ def test_a_large_store_is_read_once_and_a_dry_run_finds_its_one_lost_pack(ioctx,
     disk.write(os.urandom(100_000).hex(), 0)
     disk.save()
     own_pack = store.packs()[-1]
-    SyntheticStore(store.folder, store.key).add_disk(48, nights=2)
-    disk.save()
+    SyntheticFolder(store.folder, store.key).add_disk(48, nights=2)
+    assert "sample" not in disk.save()
+    assert "only a sample of the store's packs was checked" in disk.save()
 
     # The cache has the index by now, and goes by the files' names and lengths.
     large = max((store.folder / "index").iterdir(), key=lambda file: file.stat().st_size)

@@ -3,15 +3,16 @@
 import json
 import os
 import shutil
+import subprocess
 from contextlib import closing
 
 import pytest
 
-from harness.backups import NEVER, Store, blocked
+from harness.backups import NEVER, Store, assert_has, blocked, write
 from harness.built import LOLIGO
 from harness.cluster import loligo, loligo_refuses
 from harness.file_system import Mounts
-from harness.process import is_running
+from harness.process import is_running, run, run_bytes
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.long
@@ -49,6 +50,38 @@ def test_a_run_fails_at_once_on_a_full_pool(site, store):
     site.ceph("osd pool set-quota disks max_objects 1")
     wait_until("the pool to be full", lambda: "POOL_FULL" in site.query("health")["checks"])
     loligo_refuses(1, "the pool disks is full", "schedule run nightly")
+
+
+def test_a_rollback_by_stock_that_is_killed_as_it_begins_hides_no_write(site, store):
+    """A full data pool holds the rollback back behind its first step."""
+
+    def object_map(suffix=""):
+        return run_bytes("rados -p disks get", f"rbd_object_map.{image_id}{suffix}", "-")
+
+    site.create_pool("data", pgs=1)
+    run("rbd create -s 8M --data-pool data disks/two")
+    image_id = json.loads(run("rbd info --format json disks/two"))["id"]
+    store.backup("create rbd:disks/two")
+    run("rbd snap create --no-progress disks/two@target")
+    [target] = [snap["id"] for snap in json.loads(run("rbd snap ls --format json disks/two")) if snap["name"] == "target"]
+    write("disks/two", 2)
+
+    site.ceph("osd pool set-quota data max_bytes 1")
+    wait_until("the pool to be full", lambda: "POOL_FULL" in site.query("health")["checks"])
+    with subprocess.Popen(["rbd", "snap", "rollback", "--no-progress", "disks/two@target"]) as rollback:
+        try:
+            wait_until("the map to be the snapshot's", lambda: object_map() == object_map(f".{target:016x}"))
+        finally:
+            rollback.kill()
+    [lock] = json.loads(run("rbd lock ls --format json disks/two"))
+    run("rbd lock rm disks/two", lock["id"], lock["locker"])
+    site.ceph("osd pool set-quota data max_bytes 0")
+    wait_until("room", lambda: "POOL_FULL" not in site.query("health")["checks"])
+
+    assert_has("disks/two", 2)
+    store.backup("create rbd:disks/two")
+    store.backup("restore", store.newest("disks/two"), "--to", "disks/back")
+    assert_has("disks/back", 2)
 
 
 def test_an_unreadable_file_is_left_out_by_name(site, store, tmp_path):

@@ -590,6 +590,11 @@ impl Local {
         self.0.shell.admin.changed(names);
     }
 
+    /// The requests on objects that have no answer yet.
+    pub fn pending(&self) -> Vec<rados_core::Pending> {
+        self.0.shell.core.borrow().pending(System::now()).collect()
+    }
+
     /// Our addresses, as the cluster sees them.
     pub fn addrs(&self) -> AddrVec {
         self.facts().addrs()

@@ -1,10 +1,12 @@
 //! The objects that differ between two snapshots, for backups. A wrong "unchanged" loses data there.
 //!
 //! The OSDs know the truth, but take a request for each possible object. Object maps name the few that are
-//! worth asking about. A valid map is wrong in one case: librbd's rollback puts an old snapshot's map in
-//! place, which calls objects clean that differ from later snapshots. That rollback writes each object that
-//! exists, in the order of their numbers, and so leaves a clone of it. So the first clean objects are asked,
-//! too, and one that was written discredits the maps.
+//! worth asking about. A valid map is wrong in one case: librbd's rollback first puts an old snapshot's map
+//! in place, and then rolls the objects back without marking them. Each step has a witness:
+//!
+//! - If the old map differs from the one that it replaces, that breaks the map's [seal](MapSeal).
+//! - The rollback writes each object that exists, in the order of their numbers, and so leaves a clone of it.
+//!   So the first clean objects are asked, too, and one that was written discredits the maps.
 
 use crate::diff::{differs, state_at};
 use crate::names;
@@ -21,6 +23,25 @@ use types::{Errno, SnapId};
 const WITNESSES: usize = 64;
 const STATES_PER_WORD: u64 = 32;
 const LOW_BITS: u64 = 0x5555_5555_5555_5555;
+
+/// The id of a seal on the image's map. It holds while the map has only been changed object by object, and so
+/// has forgotten nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MapSeal(pub u64);
+
+impl MapSeal {
+    /// Of a map that was sealed before the image's first snapshot, and so has never forgotten anything.
+    pub const ORIGINAL: MapSeal = MapSeal(0);
+}
+
+/// Whether an image's maps name all that has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MapTrust {
+    /// Nothing speaks against them.
+    Trusted,
+    /// A rollback may have made them wrong.
+    Doubted,
+}
 
 /// Objects, each as the low bit of its state's place in a map. A map has millions, so they go by words.
 #[derive(Default)]
@@ -50,6 +71,11 @@ impl Objects {
             *word = operation(*word, other.0.get(n).copied().unwrap_or(0));
         }
         self
+    }
+
+    fn contains(&self, object: u64) -> bool {
+        let word = self.0.get((object / STATES_PER_WORD) as usize).copied().unwrap_or(0);
+        (word >> (62 - 2 * (object % STATES_PER_WORD))) & 1 == 1
     }
 
     fn numbers(&self) -> impl Iterator<Item = u64> {
@@ -86,22 +112,69 @@ impl<R: Host> Image<R> {
 
         let from = from.unwrap_or(SnapId(0));
         let objects = if from == self.snap() { 0 } else { self.header().layout.objects(self.size()) };
-        self.touched_among(0..objects, from, tell).await
+        self.touched_among(0..objects, from, tell, |_| ()).await
     }
 
     /// The same for an image that is open at a snapshot. With maps that can be trusted, its requests follow
-    /// the changes and not the image's size.
-    pub async fn changed_since(&self, from: Option<SnapId>, tell: impl FnMut(u64, u64)) -> Result<(), Errno> {
+    /// the changes and not the image's size. The caller trusts them if one seal has held since before `from`.
+    ///
+    /// Returns `Doubted` if the maps have hidden a write.
+    pub async fn changed_since(
+        &self,
+        from: Option<SnapId>,
+        trust: MapTrust,
+        tell: impl FnMut(u64, u64),
+    ) -> Result<MapTrust, Errno> {
         let start = from.unwrap_or(SnapId(0));
         let Some(Claims { changed, clean }) = self.claims(start).await? else {
-            return self.touched_since(from, tell).await;
+            return self.touched_since(from, tell).await.map(|()| MapTrust::Trusted);
         };
-        if !self.are_unwritten(&clean, start).await? {
-            return self.touched_since(from, tell).await;
-        }
 
         let objects = self.header().layout.objects(self.size());
-        self.touched_among(changed.numbers().take_while(|object| *object < objects), start, tell).await
+        if trust == MapTrust::Trusted && self.are_unwritten(&clean, start).await? {
+            let claimed = changed.numbers().take_while(|object| *object < objects);
+            return self.touched_among(claimed, start, tell, |_| ()).await.map(|()| MapTrust::Trusted);
+        }
+
+        let mut verdict = MapTrust::Trusted;
+        let compare = |written: u64| {
+            if !changed.contains(written) {
+                verdict = MapTrust::Doubted;
+            }
+        };
+        self.touched_among(0..objects, start, tell, compare).await?;
+        Ok(verdict)
+    }
+
+    /// The seal that holds now. `None` also without a map, or if the OSD knows no seals.
+    pub async fn map_seal(&self) -> Result<Option<MapSeal>, Errno> {
+        let oid = names::object_map(&self.0.id, SnapId::HEAD);
+        match self.0.pool.call(oid, "rbd", "object_map_get_seal", &[]).await {
+            Ok(id) => Ok(Some(MapSeal(denc::from_bytes(&id).map_err(|_| Errno::EIO)?))),
+            Err(Errno::ENODATA | Errno::ENOENT | Errno::EOPNOTSUPP) => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Seals the map unless a seal holds, and gives that. A new one's id comes from `random`.
+    pub async fn seal_map(&self, random: u64) -> Result<Option<MapSeal>, Errno> {
+        if !self.header().has(feature::FAST_DIFF) {
+            return Ok(None);
+        }
+        if let Some(seal) = self.map_seal().await? {
+            return Ok(Some(seal));
+        }
+
+        self.reload().await?;
+        let has_had_snapshots = self.header().snap_seq != SnapId(0);
+        let MapSeal(id) = if has_had_snapshots { MapSeal(random | 1) } else { MapSeal::ORIGINAL };
+
+        let oid = names::object_map(&self.0.id, SnapId::HEAD);
+        match self.0.pool.call_write(oid, "rbd", "object_map_seal", &id.to_le_bytes()).await {
+            Ok(()) => self.map_seal().await,
+            Err(Errno::EINVAL | Errno::ENOENT | Errno::EOPNOTSUPP) => Ok(None),
+            Err(e) => Err(e),
+        }
     }
 
     /// An object that has never existed has no clones.
@@ -113,21 +186,26 @@ impl<R: Host> Image<R> {
         }
     }
 
+    /// `on_written` gets the number of each object that was written, be it with the same bytes.
     async fn touched_among(
         &self,
         objects: impl Iterator<Item = u64>,
         from: SnapId,
         mut tell: impl FnMut(u64, u64),
+        mut on_written: impl FnMut(u64),
     ) -> Result<(), Errno> {
         let layout = self.header().layout;
-        let inspect = async |object: u64| {
-            let (clones, seq) = self.clones_of(object).await?;
-            Ok(differs(&clones, seq, from, self.snap()).then_some(object))
-        };
+        let inspect = async |object: u64| Ok((object, self.clones_of(object).await?));
 
-        in_order(AT_ONCE, objects, &inspect, |object| {
-            let ranges = object.into_iter().flat_map(|object| layout.ranges(object, 0, layout.object_size()));
-            ranges.for_each(|(offset, _, length)| tell(offset, length));
+        in_order(AT_ONCE, objects, &inspect, |(object, (clones, seq))| {
+            if state_at(&clones, seq, from) != state_at(&clones, seq, self.snap()) {
+                on_written(object);
+            }
+            if differs(&clones, seq, from, self.snap()) {
+                for (offset, _, length) in layout.ranges(object, 0, layout.object_size()) {
+                    tell(offset, length);
+                }
+            }
             Ok(())
         })
         .await
@@ -215,6 +293,7 @@ mod tests {
             let (present, dirty) = Objects::present_and_dirty(&map, count);
             assert_eq!(Vec::from_iter(present.numbers()), with(&[EXISTS, PENDING, CLEAN]));
             assert_eq!(Vec::from_iter(dirty.numbers()), with(&[EXISTS, PENDING]));
+            assert_eq!(Vec::from_iter((0..200).filter(|n| dirty.contains(*n))), with(&[EXISTS, PENDING]));
         }
     }
 }

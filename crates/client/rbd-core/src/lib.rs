@@ -74,6 +74,7 @@ mod work;
 mod write;
 
 pub use builder::ImageBuilder;
+pub use changes::{MapSeal, MapTrust};
 pub use directory::Create;
 pub use header::{Header, Snap};
 pub use instantiate::instantiate;

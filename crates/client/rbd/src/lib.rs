@@ -24,8 +24,9 @@ use rados::{Cluster, Errno, Local, Pool, Resident};
 use std::future::Future;
 
 pub use rbd_core::{
-    Create, Header, Mirror, Open, Piece, Quiesce, Snap, blocklist_name, diff, directory, family, group,
-    header, metadata, migration, names, notify, overrides, read, removal, shut_out, stats, stream, sync,
+    Create, Header, MapSeal, MapTrust, Mirror, Open, Piece, Quiesce, Snap, blocklist_name, diff, directory,
+    family, group, header, metadata, migration, names, notify, overrides, read, removal, shut_out, stats,
+    stream, sync,
 };
 
 /// An image on the client's thread.

@@ -1,14 +1,17 @@
 //! Which packs are compared with a listing of the store, and when one counts as lost.
 //!
-//! A store of 50 TB has 12 million packs, so only a small store is listed whole each time. Of a larger one
-//! a sample is listed. Ids are hashes, so a loss of many packs shows in any sample.
+//! A store of 50 TB has 12 million packs, so a large store is listed whole only when that is cheap beside what
+//! was stored since. Otherwise a sample is listed. Ids are hashes, so a loss of many packs shows in any sample.
 
 use crate::Id;
+use serde::{Deserialize, Serialize};
 
 /// A store of so many packs is listed whole, and no sample is larger.
 pub const SAMPLE_PACKS: u64 = 8192;
 /// Backups list any store whole after so many seconds.
 pub const PERIOD: i64 = 7 * 86_400;
+/// One response of S3 lists so many files.
+const PACKS_PER_REQUEST: u64 = 1000;
 /// The digits that name a pack's folder.
 const FOLDER_DIGITS: usize = 2;
 
@@ -16,9 +19,26 @@ const FOLDER_DIGITS: usize = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
     Sample,
-    /// All of it once a week and while packs are lost, and else a sample.
+    /// All of it when [that is due](Listing::is_outdated) and while packs are lost, and else a sample.
     AsDue,
     Whole,
+}
+
+/// A listing of all packs that has found none lost.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Listing {
+    pub time: i64,
+    /// Those that the index had.
+    pub packs: u64,
+}
+
+impl Listing {
+    /// True after a week, or once another listing takes no more requests than storing the new packs has. So
+    /// a store that grows by a thousandth each night is listed each night.
+    pub fn is_outdated(&self, now: i64, packs: u64) -> bool {
+        let is_cheap = packs.abs_diff(self.packs) >= packs / PACKS_PER_REQUEST;
+        is_cheap || !(0..PERIOD).contains(&(now - self.time))
+    }
 }
 
 /// True if a pack's file is missing or too short. The listing must be younger than the index, which only
@@ -67,6 +87,16 @@ impl Prefix {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_listing_holds_for_a_week_or_a_thousandth_of_the_packs() {
+        let listing = Listing { time: 100, packs: 1_000_000 };
+        assert!(!listing.is_outdated(99 + PERIOD, 1_000_999));
+
+        for (now, packs) in [(100 + PERIOD, 1_000_000), (99, 1_000_000), (100, 1_001_001), (100, 900_000)] {
+            assert!(listing.is_outdated(now, packs), "{now} {packs}");
+        }
+    }
 
     #[test]
     fn all_prefixes_cover_each_id_once_and_a_sample_stays_small() {

@@ -3,18 +3,16 @@
 use crate::chunk_lists::Source;
 use crate::repository::{AT_ONCE, Repository};
 use anyhow::{Context, ensure};
-use backup_core::{CHUNK_BYTES, Disk, Id, Node};
+use backup_core::{CHUNK_BYTES, Disk, Node};
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
-use rados::{Local, Pool};
-use rbd::LocalImage;
-use std::cell::RefCell;
+use rados::{Errno, Local, Pool};
+use rbd::{LocalImage, MapSeal, MapTrust};
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 /// The names of the RBD snapshots that backups take begin so.
 pub const SNAPSHOT_PREFIX: &str = "loligo-backup.";
-/// Each disk is read whole once in so many seconds.
-const FULL_PASS_PERIOD: u64 = 32 * 86_400;
 
 /// Opens `POOL` or `POOL/NAMESPACE`.
 pub async fn pool(rados: &Local, name: &str) -> anyhow::Result<Pool<Local>> {
@@ -68,15 +66,10 @@ fn base(image: &LocalImage, disk: &Disk) -> Option<rbd::Snap> {
     Some(old.clone())
 }
 
-/// True if a new period of the image has begun between two snapshots' times. The images' periods are spread.
-///
-/// A rollback by librbd that is killed at once leaves a valid map without the latest changes. No later
-/// comparison of snapshots finds those, so once in each period the disk is read without an earlier backup.
-fn is_full_pass_due(image_id: &str, since: u32, time: u32) -> bool {
-    let [a, b, c, d, ..] = Id::of(image_id.as_bytes()).0;
-    let period =
-        |time: u32| (u64::from(time) + u64::from(u32::from_be_bytes([a, b, c, d]))) / FULL_PASS_PERIOD;
-    period(since) != period(time)
+/// Comes before the snapshot of a backup. The next backup trusts the maps only if this seal still holds.
+pub async fn seal_map(image: &LocalImage) -> Result<Option<MapSeal>, Errno> {
+    // Readers of the manifest may keep numbers as doubles.
+    image.seal_map(runtime::System::random_u64() >> 11).await
 }
 
 /// A snapshot that was removed meanwhile reads as zeros, without any error.
@@ -103,27 +96,28 @@ async fn changes<B>(
 impl Repository {
     /// Stores the snapshot that an image is open at. With the file of an earlier backup, it reads only the
     /// chunks that have changed. Gives the file or folder, its description, and the bytes that it read.
+    /// `seal` is what [`seal_map`] gave before that snapshot.
     pub async fn save_disk(
         &self,
         name: &str,
         time: i64,
         pool: &str,
         image: &LocalImage,
+        seal: Option<MapSeal>,
         earlier: Option<(&Node, &Disk)>,
     ) -> anyhow::Result<(Node, Disk, u64)> {
         let header = image.header();
         let size = image.size();
         let snap = header.snap(image.snap())?.clone();
 
-        let earlier = earlier.and_then(|(file, disk)| Some((file, base(image, disk)?)));
-        let is_full_pass = earlier.as_ref().is_some_and(|(_, base)| {
-            is_full_pass_due(image.id(), base.info.timestamp.sec, snap.info.timestamp.sec)
-        });
-        let (since, earlier) = match earlier.filter(|_| !is_full_pass) {
+        let earlier_seal = earlier.and_then(|(_, disk)| disk.map_seal).map(MapSeal);
+        let (since, earlier) = match earlier.and_then(|(file, disk)| Some((file, base(image, disk)?))) {
             Some((file, base)) => self.earlier(file).await?.map(|earlier| (base, earlier)).unzip(),
             None => (None, None),
         };
 
+        let present_seal = image.map_seal().await?;
+        let verdict = Cell::new(MapTrust::Trusted);
         let scan = async |since: Option<&rbd::Snap>| {
             let mut changed = BTreeSet::new();
             let mark_changed = |offset: u64, length: u64| {
@@ -131,11 +125,12 @@ impl Repository {
                 changed.extend((offset / CHUNK_BYTES) as usize..end);
             };
 
-            if is_full_pass {
-                Box::pin(image.touched_since(None, mark_changed)).await?;
-            } else {
-                Box::pin(image.changed_since(since.map(|base| base.info.id), mark_changed)).await?;
-            }
+            let needed_seal = if since.is_some() { earlier_seal } else { Some(MapSeal::ORIGINAL) };
+            let has_held = present_seal.is_some() && present_seal == needed_seal;
+            let trust = if has_held { MapTrust::Trusted } else { MapTrust::Doubted };
+
+            let from = since.map(|base| base.info.id);
+            verdict.set(Box::pin(image.changed_since(from, trust, mark_changed)).await?);
             anyhow::Ok(changed)
         };
         let (since, changed) =
@@ -154,6 +149,11 @@ impl Repository {
 
         ensure!(still_has(image, &snap).await?, "its snapshot was removed");
 
+        // A rollback that has shown may still be at work, and marks nothing. So the next backup asks again.
+        let is_seal_broken = earlier_seal.is_some() && earlier_seal != present_seal;
+        let shows_rollback = is_seal_broken || verdict.get() == MapTrust::Doubted;
+        let map_seal = seal.filter(|_| !shows_rollback).map(|MapSeal(id)| id);
+
         let as_text = |(key, value): (String, Bytes)| Some((key, String::from_utf8(value.into()).ok()?));
         let description = Disk {
             cluster: None,
@@ -162,6 +162,7 @@ impl Repository {
             image_id: image.id().to_owned(),
             snapshot: snap.info.name,
             snapshot_id: snap.info.id.0,
+            map_seal,
             order: header.layout.order(),
             features: header.features,
             metadata: image.metadata().await?.into_iter().filter_map(as_text).collect(),
@@ -173,7 +174,6 @@ impl Repository {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::cell::Cell;
 
     #[tokio::test]
     async fn a_base_that_is_removed_during_the_scan_is_not_built_upon() {
@@ -187,20 +187,5 @@ mod tests {
             let (base, changed) = changes(Some("base"), scan, async |_| Ok(is_there.get())).await.unwrap();
             assert_eq!((base, Vec::from_iter(changed)), expected);
         }
-    }
-
-    #[test]
-    fn each_disk_has_one_full_pass_in_32_days_and_not_all_on_one_day() {
-        let mut days = BTreeSet::new();
-        for image in (0..100).map(|n| format!("{n:x}")) {
-            for step in [3600, 86_400] {
-                let start = 1_800_000_000;
-                let times = (start..start + 32 * 86_400).step_by(step as usize);
-                let due = Vec::from_iter(times.filter(|time| is_full_pass_due(&image, *time, time + step)));
-                assert_eq!(due.len(), 1);
-                days.insert((due[0] - start) / 86_400);
-            }
-        }
-        assert!(days.len() > 24, "{days:?}");
     }
 }

@@ -123,6 +123,7 @@ pub struct Repository {
     pub(crate) windows: WindowCache,
     pub(crate) cuts_disks: Cell<bool>,
     pub(crate) lists_all_packs: Cell<bool>,
+    pub(crate) trusted_listing: Cell<Option<i64>>,
 }
 
 pub(crate) fn path(folder: &str, id: Id) -> String {
@@ -161,6 +162,7 @@ impl Repository {
             windows: WindowCache::default(),
             cuts_disks: Cell::new(false),
             lists_all_packs: Cell::new(false),
+            trusted_listing: Cell::new(None),
         }
     }
 

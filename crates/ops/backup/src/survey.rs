@@ -3,11 +3,11 @@
 use crate::now;
 use crate::repository::{DATA, Repository, by_id};
 use backup_core::Id;
-use backup_core::survey::{Extent, PERIOD, Prefix, is_lost};
+use backup_core::survey::{Extent, Listing, Prefix, is_lost};
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The time of the last whole listing, unless a pack was lost then.
+/// The last whole listing, unless a pack was lost then.
 const LISTED_NOTE: &str = "listed";
 
 /// Each listing of a file system takes a thread. Those of a bucket mostly wait.
@@ -64,26 +64,33 @@ impl Repository {
     pub(crate) async fn find_lost(&self, extent: Extent) -> anyhow::Result<BTreeSet<Id>> {
         let packs = self.index.borrow().totals().packs;
         let all = Prefix::all(packs);
-        let is_recent = |time: i64| (0..PERIOD).contains(&(now() - time));
+        let last: Option<Listing> = self.cache.read(LISTED_NOTE);
         let is_sample_enough = match extent {
             _ if all.len() == 1 || self.lists_all_packs.get() => false,
             Extent::Sample => true,
-            Extent::AsDue => self.cache.read(LISTED_NOTE).is_some_and(is_recent),
+            Extent::AsDue => last.is_some_and(|last| !last.is_outdated(now(), packs)),
             Extent::Whole => false,
         };
 
         let sample = vec![Prefix::sample(packs, Id(crate::random()))];
         if is_sample_enough && self.lost_among(sample).await?.is_empty() {
+            self.trusted_listing.set(last.map(|last| last.time));
             return Ok(BTreeSet::new());
         }
 
+        self.trusted_listing.set(None);
         let lost = self.lost_among(all).await?;
         if lost.is_empty() {
-            self.cache.write(LISTED_NOTE, &now());
+            self.cache.write(LISTED_NOTE, &Listing { time: now(), packs });
         } else {
             self.forget_listing();
         }
         Ok(lost)
+    }
+
+    /// When all packs were last listed, if the last lock has listed only a sample of them.
+    pub fn trusted_listing(&self) -> Option<i64> {
+        self.trusted_listing.get()
     }
 
     /// The next backup lists all packs.

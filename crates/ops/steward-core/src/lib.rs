@@ -43,7 +43,7 @@ pub use described::{Described, Table};
 pub use lease::{Election, Lease};
 pub use origin::Origin;
 pub use rate::Rate;
-pub use runs::{INTERRUPTED, Outcome, Runs};
+pub use runs::{INTERRUPTED, Outcome, Runs, STALLED};
 pub use selector::Selector;
 pub use settings::{
     CloudLink, ClusterName, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, PACKAGE_USER, Schedule,

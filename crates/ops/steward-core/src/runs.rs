@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 const GRACE: i64 = 600;
 /// The summary of a run whose steward has ended.
 pub const INTERRUPTED: &str = "it was interrupted";
+/// A run's wait for a pool that does not answer begins so.
+pub const STALLED: &str = "waiting for the OSDs, which do not answer in the pool";
 /// Stands for the request of a run that makes up for an interrupted one.
 const REPETITION: &str = "repetition";
 
@@ -153,6 +155,8 @@ impl Runs {
         let is_late = |at: &i64| now > schedule.when.next_after(self.cursor.0, zone).max(at + GRACE);
         let late = |at| format!("still runs for {}, and the next run is due", timestamp(at));
         let overdue = self.running.filter(is_late).map(|at| ("SCHEDULE_OVERDUE", late(at)));
+        let stall = self.waiting.as_ref().filter(|text| text.starts_with(STALLED));
+        let stalled = stall.map(|text| ("SCHEDULE_STALLED", format!("is {text}")));
         let missed = self.missed.clone().map(|text| ("SCHEDULE_MISSED", text));
         let empty = self.last.as_ref().filter(|(_, outcome)| outcome.is_empty(schedule.job));
         let empty = empty.map(|(at, _)| {
@@ -160,7 +164,7 @@ impl Runs {
             ("SCHEDULE_EMPTY", format!("found nothing to save at {}: it selects {selectors}", timestamp(*at)))
         });
 
-        let all = [failed, empty, overdue, missed].into_iter().flatten();
+        let all = [failed, empty, stalled, overdue, missed].into_iter().flatten();
         all.map(|(code, text)| Check::warning(code, format!("{name} {text}"))).collect()
     }
 }

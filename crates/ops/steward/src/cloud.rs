@@ -52,6 +52,9 @@ pub fn describe(error: &anyhow::Error) -> String {
             Some(message) => format!("the cloud answers {}: {message}", response.status),
             None => cause.to_string(),
         },
+        _ if cause.downcast_ref() == Some(&rados::Errno::ETIMEDOUT) => {
+            "the cluster has not answered in time".to_owned()
+        }
         _ => cause.to_string(),
     };
     Vec::from_iter(error.chain().map(describe_cause)).join(": ")

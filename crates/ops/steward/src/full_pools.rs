@@ -9,7 +9,7 @@ use types::{osdmap, pool};
 
 const LOOK_PERIOD: Duration = Duration::from_secs(5);
 
-fn full_pools(rados: &Local) -> Vec<String> {
+pub(crate) fn full_pools(rados: &Local) -> Vec<String> {
     let map = rados.map();
     let is_full = |id| {
         map.has_flag(osdmap::flag::FULL) || map.pool(id).is_some_and(|pool| pool.has_flag(pool::flag::FULL))

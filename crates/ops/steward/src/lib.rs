@@ -31,6 +31,7 @@ mod restore;
 mod saved;
 mod settings_copy;
 mod smtp;
+mod stalls;
 mod verification;
 
 pub use cluster::{Cluster, ClusterArgs};

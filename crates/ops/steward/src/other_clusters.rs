@@ -3,6 +3,7 @@
 
 use crate::cloud;
 use crate::cluster::{self, Cluster};
+use crate::stalls::TIMEOUT_OPTION;
 use anyhow::{Context, anyhow, ensure};
 use backup_api::PoolLogin;
 use backup_core::Key;
@@ -53,6 +54,18 @@ enum Session {
 #[derive(Default)]
 pub struct Sessions(Mutex<BTreeMap<(String, String), Session>>);
 
+impl Sessions {
+    /// None while a login is under way.
+    pub fn open(&self) -> Vec<Local> {
+        let Ok(sessions) = self.0.try_lock() else { return Vec::new() };
+        let if_open = |session: &Session| match session {
+            Session::Open(rados) => Some(rados.clone()),
+            Session::Failed { .. } => None,
+        };
+        sessions.values().filter_map(if_open).collect()
+    }
+}
+
 fn is_blocklisted(rados: &Local) -> bool {
     rados.addrs().0.iter().any(|address| rados.map().is_blocklisted(address))
 }
@@ -78,6 +91,9 @@ impl Cluster {
             conf.set(name, value).with_context(|| format!("its option {name}"))?;
         }
         cluster::prepare_for_disks(&conf)?;
+        if let Some(patience) = self.conf.config().timeout(TIMEOUT_OPTION) {
+            conf.set(TIMEOUT_OPTION, &patience.as_secs().to_string())?;
+        }
 
         let rados = cluster::connect(&conf).await?;
         let found = rados.map().fsid.to_string();

@@ -181,6 +181,8 @@ impl Repository {
         self.note_position(&mut position, last);
         checked?;
 
+        // A pack may have gone since it was read, which can be weeks ago.
+        self.list_all_packs();
         let Position { bytes, mut bad, .. } = position;
         let mut findings = Findings { bytes, earlier_bytes, ..Findings::default() };
         let check = async {

@@ -4,22 +4,25 @@ use super::{Site, assert_whole, pack_with, save};
 use crate::Repository;
 use crate::repository::{DATA, INDEX, SNAPSHOTS, path};
 use anyhow::ensure;
-use backup_core::survey::SAMPLE_PACKS;
+use backup_core::survey::{Listing, SAMPLE_PACKS};
 use backup_core::{Blob, BlobKind, Id, IndexFile, Pack};
+use serde_json::json;
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
 /// Indexes packs that no backup needs, and gives their files. Those have only the right length.
-async fn add_packs(site: &Site, count: u64) -> Vec<PathBuf> {
+async fn add_packs(site: &Site, numbers: Range<u64>) -> Vec<PathBuf> {
     let model = site.folder.path().join("model");
     fs::write(&model, [0; 200]).unwrap();
 
     let mut packs = Vec::new();
     let mut files = Vec::new();
-    for id in (0..count).map(|n| Id::of(&n.to_le_bytes())) {
+    for id in numbers.map(|n| Id::of(&n.to_le_bytes())) {
         let blob = Blob { id, kind: BlobKind::Data, offset: 0, length: 100, uncompressed_length: None };
         packs.push(Pack { id, blobs: vec![blob] });
 
@@ -117,7 +120,7 @@ async fn the_cache_does_not_know_a_blob_that_another_machine_has_pruned() {
 #[ignore = "slow: CI runs it"]
 async fn of_a_large_store_a_sample_is_listed_and_a_loss_in_that_brings_the_rest() {
     let site = Site::new();
-    let files = add_packs(&site, SAMPLE_PACKS + 1).await;
+    let files = add_packs(&site, 0..SAMPLE_PACKS + 1).await;
     let listings = async |is_backup: bool| {
         let (repository, reads) = site.open_counting().await;
         if is_backup {
@@ -137,6 +140,48 @@ async fn of_a_large_store_a_sample_is_listed_and_a_loss_in_that_brings_the_rest(
     files[..400].iter().for_each(|file| fs::remove_file(file).unwrap());
     assert_eq!(listings(true).await, (17, 400));
     assert_eq!(listings(true).await, (16, 400));
+}
+
+#[tokio::test]
+#[ignore = "slow: CI runs it"]
+async fn one_lost_pack_of_a_large_store_is_found_once_that_has_grown_by_a_thousandth() {
+    let site = Site::new();
+    let files = add_packs(&site, 0..SAMPLE_PACKS + 1).await;
+    let repository = site.open().await;
+    let lock = async || repository.locked(false, async { Ok(()) }).await.unwrap();
+
+    lock().await;
+    assert_eq!(repository.trusted_listing(), None);
+    lock().await;
+    assert!(repository.trusted_listing().is_some());
+
+    fs::remove_file(&files[0]).unwrap();
+    add_packs(&site, 2 * SAMPLE_PACKS..2 * SAMPLE_PACKS + 8).await;
+    let (repository, reads) = site.open_counting().await;
+    repository.locked(false, async { Ok(()) }).await.unwrap();
+    assert_eq!(repository.lost_packs(), 1);
+    assert_eq!(reads.borrow().iter().filter(|read| read.starts_with(DATA)).count(), 16, "it took no sample");
+}
+
+#[tokio::test]
+#[ignore = "slow: CI runs it"]
+async fn a_verification_of_a_large_store_ends_with_a_whole_listing() {
+    let site = Site::new();
+    let repository = site.open().await;
+    let backup = save(&repository, &["a"]).await.unwrap();
+    let needed = pack_with(&repository, BlobKind::Data, Id::of(b"a"));
+    add_packs(&site, 0..SAMPLE_PACKS + 1).await;
+    repository.locked(false, async { Ok(()) }).await.unwrap();
+
+    // An interrupted verification has read all packs, and one of them has gone since.
+    let files = repository.index.borrow().files().into_keys();
+    let marks = BTreeMap::from_iter(files.map(|file| (file, Id([0xff; 32]))));
+    let position = json!({"time": crate::now(), "marks": marks, "packs": 0, "bytes": 1, "bad": {}});
+    repository.cache.write("verifying", &position);
+    fs::remove_file(site.folder.path().join(path(DATA, needed))).unwrap();
+
+    let findings = repository.verify().await.unwrap();
+    assert_eq!(Vec::from_iter(findings.hurt.into_keys()), [backup.id]);
 }
 
 #[tokio::test]
@@ -249,7 +294,7 @@ async fn a_blob_that_cannot_be_read_ends_the_trust_in_the_last_listing() {
     site.flip(DATA, pack_with(&repository, BlobKind::Tree, backup.snapshot.tree));
 
     assert!(repository.reading(repository.outline(&backup)).await.is_err());
-    assert_eq!(repository.cache.read::<i64>("listed"), None);
+    assert_eq!(repository.cache.read::<Listing>("listed"), None);
     assert_eq!(site.open().await.incomplete_backups().await.unwrap(), [backup.id]);
 }
 

@@ -224,6 +224,10 @@ pub fn for_check(code: &str) -> &'static str {
             "Make new backups, which store the lost data again, and forget those that stay hurt. This names \
              them, and ends the warning when there are none: `loligo backup verify --store NAME`."
         }
+        "SCHEDULE_STALLED" => {
+            "Look for inactive PGs and unfound objects: `ceph health detail`. Backups and snapshots soon go on \
+             without the disks that wait."
+        }
         "SCHEDULE_OVERDUE" => "Read the steward's log. If the job is only slow, run it less often.",
         "SCHEDULE_MISSED" => {
             "No steward ran, the clock was set, or a run took too long. The next run in time ends this."

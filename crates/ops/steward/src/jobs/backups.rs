@@ -10,15 +10,15 @@ use crate::Cluster;
 use crate::cloud::{Disk, Resource};
 use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
-use backup::disks::SNAPSHOT_PREFIX;
+use backup::disks::{SNAPSHOT_PREFIX, seal_map};
 use backup::{Backup, Files, InFlight, Repository};
 use backup_core::{Item, Kind};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use rados::Errno;
-use rbd::{LocalImage, Open};
+use rbd::{LocalImage, MapSeal, Open};
 use schedule::{Counting, Retention};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::expiry::{Policy, expired_backups, is_obsolete_snapshot};
 use steward_core::{MANUAL, Selector};
@@ -118,6 +118,8 @@ struct Saver<'a> {
     selection: &'a Selection,
     /// The bytes that were read from disks.
     read: Cell<u64>,
+    /// The seals of the object maps before this run's snapshots, by the images' ids.
+    seals: RefCell<BTreeMap<String, MapSeal>>,
 }
 
 impl<'a> Saver<'a> {
@@ -209,7 +211,9 @@ impl<'a> Saver<'a> {
                 .find(|(_, old)| old.image_id == image.id() && old.cluster == disk.cluster);
             let base = same_image.and_then(|(device, old)| Some((earlier.nodes.get(device)?, old)));
 
-            let saved = self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, base).await;
+            let seal = self.seals.borrow_mut().remove(image.id());
+            let saved =
+                self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, seal, base).await;
             image.close().await?;
             let (node, mut description, bytes_read) =
                 saved.with_context(|| Location::from(disk).to_string())?;
@@ -254,6 +258,10 @@ impl<'a> Saver<'a> {
 
         // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
         let take_snapshots = with_images(self.cluster, self.locations(resource), async |images| {
+            for image in images {
+                let seal = seal_map(image).await?;
+                self.seals.borrow_mut().extend(seal.map(|seal| (image.id().to_owned(), seal)));
+            }
             rbd::group::snap_together(images, &snapshot).await?;
 
             let mut overwrites = Vec::new();
@@ -411,13 +419,21 @@ async fn save_and_expire(
         summary.notes.push(format!("the store has lost {lost} of its packs: {advice}"));
     }
 
+    let trusted_listing = repository.trusted_listing();
     let selectors = &run.schedule().select;
     let mut selection = Selection::of(run, cluster, summary).await?;
     let earlier = own_backups(cluster, repository, &run.name).await?;
     selection.trees.assume_unlisted(repository, &earlier).await;
     // The list has the oldest first, so each item's newest backup stays in the map.
     let newest: BTreeMap<&Item, &Backup> = earlier.iter().map(|backup| (&backup.item, backup)).collect();
-    let saver = Saver { run, cluster, repository, selection: &selection, read: Cell::new(0) };
+    let saver = Saver {
+        run,
+        cluster,
+        repository,
+        selection: &selection,
+        read: Cell::new(0),
+        seals: RefCell::default(),
+    };
 
     // The records come first, so that they name the disks that are saved.
     let saves_records =
@@ -433,6 +449,13 @@ async fn save_and_expire(
     let read_of_trees = selection.trees.save(run, cluster, repository, &newest, summary).await;
     let read_of_templates = selection.save_templates(run, cluster, repository, &newest, summary).await;
     let bytes_read = saver.read.get() + read_of_trees + read_of_templates;
+
+    if let Some(time) = trusted_listing {
+        let time = schedule::timestamp(time);
+        summary
+            .notes
+            .push(format!("only a sample of the store's packs was checked, and all of them at {time}"));
+    }
 
     // A run that has saved nothing deletes nothing.
     if summary.made == 0 {
@@ -452,6 +475,7 @@ async fn save_and_expire(
     let is_selected = |item: &Item| {
         selection.items.contains_key(item)
             || selection.unsettled.contains(item)
+            || selection.is_in_unlisted_pool(item)
             || selection.templates.contains_key(item)
             || selection.trees.may_contain(item)
             || (saves_records && item.kind == Kind::Records)
@@ -483,5 +507,6 @@ async fn release_deselected(
         }
     };
     let previous = earlier.iter().filter(|backup| Some(backup.time()) == previous_run);
+    let previous = previous.filter(|backup| !selection.is_in_unlisted_pool(&backup.item));
     stream::iter(previous).for_each_concurrent(repository.items_at_once(), &release_backup).await;
 }

@@ -160,9 +160,15 @@ impl Run {
     }
 
     pub async fn execute(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
+        cluster.noting_stalls(Box::pin(self.do_job(cluster))).await
+    }
+
+    async fn do_job(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
         Ok(match self.schedule().job {
-            Job::Snapshot => snapshots::run(self, cluster).await?.outcome("snapshot", ""),
-            Job::Backup => self.back_up(cluster).await?,
+            Job::Snapshot => {
+                cluster.with_timeouts(Box::pin(snapshots::run(self, cluster))).await?.outcome("snapshot", "")
+            }
+            Job::Backup => cluster.with_timeouts(Box::pin(self.back_up(cluster))).await?,
             Job::Verify => {
                 let (outcome, lines) = verify(&self.repository().await?).await?;
                 lines.iter().for_each(|line| tracing::warn!("{line}"));

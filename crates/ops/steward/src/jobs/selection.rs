@@ -6,7 +6,7 @@ use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::cloud::{self, Disk, Inventory, Resource};
 use crate::drill::hide_sandboxes;
-use anyhow::{Context, anyhow};
+use anyhow::anyhow;
 use backup::disks::pool;
 use backup::{Backup, Repository};
 use backup_core::{Item, Kind};
@@ -30,6 +30,8 @@ pub struct Selection {
     pub unsettled: BTreeSet<Item>,
     /// Those of them that have data, such as a volume in `error`. An earlier backup may have that.
     left_out: BTreeSet<Item>,
+    /// The selected pools whose images could not be listed. None of those counts as deleted.
+    unlisted_pools: BTreeSet<String>,
     /// Of a backup.
     pub templates: BTreeMap<Item, Template>,
     /// Buckets and file systems, which have no disks.
@@ -104,6 +106,12 @@ async fn may_have_data(cluster: &Cluster, volume: &Resource) -> anyhow::Result<b
     }
 }
 
+/// The names of a pool's images, without the staging images of restores.
+async fn images_of(cluster: &Cluster, pool_name: &str) -> anyhow::Result<Vec<String>> {
+    let images = rbd::directory::list(&pool(&cluster.rados, pool_name).await?).await?;
+    Ok(images.into_keys().filter(|image| backup_core::swap::target_of(image).is_none()).collect())
+}
+
 impl Selection {
     /// Whether a backup can have this disk.
     pub fn reaches(&self, disk: &Disk) -> bool {
@@ -172,6 +180,7 @@ impl Selection {
             items: BTreeMap::new(),
             unsettled: BTreeSet::new(),
             left_out: BTreeSet::new(),
+            unlisted_pools: BTreeSet::new(),
             templates: BTreeMap::new(),
             trees: Trees::select(run.schedule(), cluster, summary).await,
             reaches_other_clusters: false,
@@ -184,16 +193,13 @@ impl Selection {
         for selector in selectors {
             match selector {
                 Selector::Rbd(pool, image) => items.extend([rbd_image(pool, image)]),
-                Selector::Pool(name) => {
-                    let images = rbd::directory::list(&pool(&cluster.rados, name).await?).await;
-                    items.extend(
-                        images
-                            .with_context(|| selector.to_string())?
-                            .keys()
-                            .filter(|image| backup_core::swap::target_of(image).is_none())
-                            .map(|image| rbd_image(name, image)),
-                    );
-                }
+                Selector::Pool(name) => match images_of(cluster, name).await {
+                    Ok(images) => items.extend(images.iter().map(|image| rbd_image(name, image))),
+                    Err(error) => {
+                        summary.fail(selector, &error);
+                        selection.unlisted_pools.insert(name.clone());
+                    }
+                },
                 _ => {}
             }
         }
@@ -224,6 +230,11 @@ impl Selection {
 
         self.report(failures, summary).await;
         bytes_read
+    }
+
+    pub fn is_in_unlisted_pool(&self, item: &Item) -> bool {
+        let pool = item.id.rsplit_once('/').map(|(pool, _)| pool);
+        item.kind == Kind::Rbd && pool.is_some_and(|pool| self.unlisted_pools.contains(pool))
     }
 
     /// All that a restore of this run must bring back.

@@ -108,7 +108,7 @@ impl Template {
 
             let base = earlier_disks.get(id).filter(|old| old.cluster == disk.cluster);
             let base = earlier.nodes.get(id).zip(base);
-            let stored = repository.save_disk(id, run.at, &disk.pool, &image, base).await;
+            let stored = repository.save_disk(id, run.at, &disk.pool, &image, None, base).await;
             image.close().await?;
             let (node, mut description, bytes) = stored.with_context(|| format!("its snapshot {id}"))?;
             description.cluster.clone_from(&disk.cluster);

@@ -9,6 +9,7 @@ mod data;
 mod directory;
 mod groups;
 mod image;
+mod map_seal;
 mod migration;
 mod mirror;
 mod mirror_status;
@@ -116,6 +117,8 @@ pub const CLASS: Class = Class {
         w("object_map_update", object_map::object_map_update),
         w("object_map_snap_add", object_map::object_map_snap_add),
         w("object_map_snap_remove", object_map::object_map_snap_remove),
+        w("object_map_seal", map_seal::object_map_seal),
+        r("object_map_get_seal", map_seal::object_map_get_seal),
         w("copyup", data::copyup),
         w("sparse_copyup", data::sparse_copyup),
         w("assert_snapc_seq", data::assert_snapc_seq),

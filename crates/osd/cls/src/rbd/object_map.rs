@@ -1,6 +1,7 @@
 //! The object map of an image, in the object `rbd_object_map.<id>`: a [`BitVector`] as the object's plain
 //! data.
 
+use super::map_seal::Seal;
 use super::util::check_exists;
 use crate::{ClsContext, ClsError};
 use bytes::Bytes;
@@ -21,7 +22,13 @@ fn load(ctx: &mut dyn ClsContext) -> Result<BitVector, ClsError> {
 }
 
 fn store(ctx: &mut dyn ClsContext, map: &BitVector) -> Out {
-    ctx.write_full(map.encode(map.with_crc))?;
+    let seal = Seal::before_change(ctx)?;
+    let bytes = map.encode(map.with_crc);
+    ctx.write_full(bytes.clone())?;
+
+    if let Some(seal) = seal {
+        seal.renew(ctx, &bytes[HEADER_LEN as usize + map.data.len()..])?;
+    }
     Ok(Bytes::new())
 }
 
@@ -30,10 +37,11 @@ pub fn object_map_load(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     Ok(load(ctx)?.encode(false))
 }
 
-/// The vector.
+/// The vector. It may have forgotten changes, so it does not get the former one's seal.
 pub fn object_map_save(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let map = BitVector { with_crc: true, ..BitVector::decode(input)? };
-    store(ctx, &map)
+    ctx.write_full(map.encode(true))?;
+    Ok(Bytes::new())
 }
 
 /// u64 count, u8 state of new elements; only elements in that state may be cut off.
@@ -77,7 +85,8 @@ pub fn object_map_update(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let from_block = (first / 4) as usize / BLOCK;
     let data_from = from_block * BLOCK;
     let data_to = (((end - 1) / 4) as usize / BLOCK * BLOCK + BLOCK).min(data_len(count));
-    let crcs_at = HEADER_LEN + data_len(count) as u64 + 12 + 4 * from_block as u64;
+    let crcs_in_footer = 12 + 4 * from_block;
+    let crcs_at = HEADER_LEN + (data_len(count) + crcs_in_footer) as u64;
 
     let blocks = (data_to - data_from).div_ceil(BLOCK);
     let data = ctx.read(HEADER_LEN + data_from as u64, (data_to - data_from) as u64)?;
@@ -107,8 +116,13 @@ pub fn object_map_update(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if changed {
         let mut e = Encoder::with_capacity(Features::ALL, 4 * blocks);
         part.data.chunks(BLOCK).for_each(|b| e.u32(crc(b)));
+        let crcs = e.finish();
+
+        if let Some(seal) = Seal::before_change(ctx)? {
+            seal.renew_part(ctx, crcs_in_footer, &crcs)?;
+        }
         ctx.write(HEADER_LEN + data_from as u64, part.data.into())?;
-        ctx.write(crcs_at, e.finish())?;
+        ctx.write(crcs_at, crcs)?;
     }
 
     Ok(Bytes::new())

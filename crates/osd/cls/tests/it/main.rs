@@ -6,6 +6,7 @@ mod fuzz;
 mod golden;
 mod golden_osd;
 mod lock;
+mod map_seal;
 mod methods;
 mod otp;
 mod rbd_tentacle;

@@ -31,5 +31,6 @@ fn methods_are_stocks() {
         a.iter().filter(|(n, f)| b.get(*n) != Some(f)).map(|(n, f)| format!("{n} {f}")).collect::<Vec<_>>()
     };
     assert_eq!(differ(&stock, &ours), Vec::<String>::new(), "stock's that we have not");
-    assert_eq!(differ(&ours, &stock), Vec::<String>::new(), "ours that stock has not");
+    let own = ["rbd.object_map_get_seal 1", "rbd.object_map_seal 3"];
+    assert_eq!(differ(&ours, &stock), own, "ours that stock has not");
 }

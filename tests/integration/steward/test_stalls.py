@@ -1,0 +1,99 @@
+"""An unfound object, or a pool that does not answer, raises health and keeps no other disk from being saved."""
+
+import json
+import time
+from pathlib import Path
+
+import pytest
+
+from harness.backups import NEVER, Store, await_next_second, write
+from harness.built import LOLIGO
+from harness.cluster import loligo, loligo_refuses
+from harness.process import run
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def site(own_cluster):
+    """The pool `disks` serves with one of its two OSDs."""
+    cluster = own_cluster()
+    cluster.up("--osds 2 --osd-size 1G --steward")
+    cluster.create_pool("disks", pgs=1)
+    cluster.ceph("osd pool set disks size 2")
+    cluster.ceph("osd pool set disks min_size 1")
+    loligo("rbd create -s 8M disks/sound")
+    write("disks/sound", 1)
+    return cluster
+
+
+@pytest.fixture
+def store(site, tmp_path):
+    store = Store(tmp_path / "store", tmp_path / "key")
+    store.backup("store add here")
+    return store
+
+
+def stop(cluster, osd):
+    cluster.kill(f"osd.{osd}")
+    cluster.wait_until_down(osd)
+
+
+def make_unfound(cluster, name):
+    """Only osd.0 has the object's last write, and it is down."""
+    cluster.wait_until_clean()
+    cluster.ceph("osd set norecover")
+    stop(cluster, 1)
+    Path("newer").write_text("newer")
+    run("rados -p disks put", name, "newer")
+
+    cluster.up()
+    cluster.wait_until_active("osd.0", "osd.1")
+    stop(cluster, 0)
+    wait_until("the object to be unfound", lambda: "OBJECT_UNFOUND" in cluster.health_checks())
+
+
+def test_an_unfound_object_raises_health_and_the_run_ends_when_it_is_found(site, store, background):
+    loligo("rbd create -s 8M disks/hurt")
+    write("disks/hurt", 1)
+    prefix = json.loads(run("rbd info --format json disks/hurt"))["block_name_prefix"]
+    make_unfound(site, f"{prefix}.{1:016x}")
+
+    loligo("schedule add nightly backup pool:disks --store here", *NEVER)
+    background.start("run", LOLIGO, "schedule", "run", "nightly")
+    [line] = wait_until("the warning", lambda: site.health_checks().get("SCHEDULE_STALLED"))
+    assert line == "nightly is waiting for the OSDs, which do not answer in the pool disks"
+
+    wait_until("the other disk's backup", lambda: store.backups("disks/sound"))
+    loligo("schedule add other backup rbd:disks/sound --store here", *NEVER)
+    assert "1 backup made" in loligo("schedule run other")
+
+    site.ceph("osd unset norecover")
+    site.up()
+    wait_until("the hurt disk's backup", lambda: store.backups("disks/hurt"))
+    wait_until("the warning to end", lambda: "SCHEDULE_STALLED" not in site.health_checks())
+
+
+def test_a_run_gives_a_silent_pool_up_and_saves_the_rest(site, store):
+    """More disks wait than a run saves at a time, and the sound one comes behind them."""
+    site.create_pool("away", pgs=1)
+    site.ceph("osd pool set away size 2")
+    site.ceph("osd pool set away min_size 2")
+    silent = [f"away/{n}" for n in range(17)]
+    for image in *silent, "away/unnamed":
+        loligo("rbd create -s 8M", image)
+
+    selectors = ["pool:away", *(f"rbd:{image}" for image in silent), "pool:disks"]
+    loligo("schedule add nightly backup", *selectors, "--store", "here", "--keep", "last=1", *NEVER)
+    assert "19 backups made" in loligo("schedule run nightly")
+    first = store.newest("disks/sound")
+    await_next_second(time.time())
+
+    site.ceph("config set client rados_osd_op_timeout 10")
+    stop(site, 0)
+    refusal = loligo_refuses(1, "pool:away: the cluster has not answered in time", "schedule run nightly")
+    assert "1 backup made" in refusal
+    assert store.newest("disks/sound") != first
+    assert len(store.backups("away/")) == 18, "none counts as deleted"
+    wait_until("the alert", lambda: "BACKUP_FAILED" in site.health_checks())
