@@ -19,6 +19,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from differential.cloud import scopes
+from differential.cloud.dependencies import with_dependencies
 from differential.cloud.facts import ERROR
 from differential.cloud.side_effects import with_side_effects
 from differential.engine.calls import WORLD, Answer, Call, Transcript
@@ -52,7 +53,8 @@ class CloudCampaign(Campaign):
 
 
 def scoped(recording: Recording) -> list[Call]:
-    return [scopes.narrowed(call) for call in with_side_effects(recording.calls)]
+    calls = with_dependencies(with_side_effects(recording.calls), recording.oracles[ORACLE])
+    return [scopes.narrowed(call) for call in calls]
 
 
 def one_sided(calls: Sequence[Call], ours: Transcript, theirs: Transcript) -> Iterator[Difference]:

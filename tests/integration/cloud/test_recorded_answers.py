@@ -63,6 +63,22 @@ def test_a_server_of_only_one_side_hides_its_network_but_not_the_next_server_the
     assert verdict.compared == [0, 1]
 
 
+def test_an_interface_of_only_one_side_hides_the_binding_of_a_floating_ip_but_not_its_creation():
+    def call(operation, name, *traits):
+        own = (f"network/{name}/",)
+        return Call(f"network {operation}", "member_a", traits=traits, uses=own, changes=own)
+
+    calls = [
+        call("PUT /routers/{router}/add_router_interface", "router1", "subnet_id=@{subnet_a.id}"),
+        call("POST /floatingips", "floatingip2", "floating_network_id=@{public}"),
+        call("PUT /floatingips/{floatingip} bind", "floatingip2", "port_id=@{port3.id}"),
+    ]
+    recording = recorded.Recording("", calls, {ORACLE: [Answer("200"), Answer("201"), Answer("200")]})
+
+    verdict = tester.campaign(None).verdict(recording, [Answer("409"), Answer("201"), Answer("404")])
+    assert verdict.compared == [0, 1]
+
+
 def test_each_route_that_both_have_is_drawn(ours):
     routes = tester.shared_routes(ours)
     drawn = {tester.route_of(operation.title, routes) for operation in OPERATIONS}
