@@ -12,7 +12,8 @@ use cloud_api::network::{Create, Resource, Update, floating as api};
 use cloud_api::{Json, NoContent, Success};
 use cloud_route::Deferred;
 use cloud_state::network::{
-    Floating, FloatingBy, FloatingName, ForwardingsBy, INTERFACE, Meta, PortsBy, SubnetsBy, Tables, Target,
+    Floating, FloatingBy, FloatingName, ForwardingsBy, INTERFACE, Meta, Port, PortsBy, SubnetsBy, Tables,
+    Target,
 };
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, State, ToChange};
@@ -131,11 +132,16 @@ pub fn target(
         return Err(fault(409, "FloatingIPPortAlreadyAssociated", message));
     }
 
-    let mut interfaces = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == INTERFACE);
+    let interfaces = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == INTERFACE);
     let leads_out = |id: &str| {
         all.routers.get(id).and_then(|r| r.gateway.as_ref()).is_some_and(|g| g.network == of.network)
     };
-    let router = interfaces.find(|p| leads_out(&p.device)).map(|p| p.device.clone());
+
+    // Guests answer through their gateway, so of several routers it must be that one.
+    let gateway = all.subnets.get(&ip.subnet).and_then(|subnet| subnet.gateway);
+    let is_gateway = |p: &Port| p.ips.iter().any(|f| Some(f.address) == gateway);
+    let interface = interfaces.filter(|p| leads_out(&p.device)).min_by_key(|p| !is_gateway(p));
+    let router = interface.map(|p| p.device.clone());
     let router = router.ok_or_else(|| {
         let message = format!(
             "External network {} is not reachable from subnet {}.  Therefore, cannot associate Port {} with a Floating IP.",
@@ -156,10 +162,6 @@ fn set_target(
     if matches!(new.qos_policy_id, Some(Some(_))) {
         return Err(input::absent("QoS on floating IPs"));
     }
-    if port.is_some() && all.forwardings.totals(ForwardingsBy::Floating(&of.id)).count > 0 {
-        let message = format!("Floating IP {} in use by Port Forwarding resources.", of.id);
-        return Err(fault(409, "FipInUseByPortForwarding", message));
-    }
 
     of.target = match (port, new.fixed_ip_address.flatten()) {
         (None, Some(_)) => {
@@ -169,6 +171,11 @@ fn set_target(
         (None, None) => None,
         (Some(port), fixed) => Some(target(all, visibility, of, port, fixed)?),
     };
+
+    if port.is_some() && all.forwardings.totals(ForwardingsBy::Floating(&of.id)).count > 0 {
+        let message = format!("Floating IP {} in use by Port Forwarding resources.", of.id);
+        return Err(fault(409, "FipInUseByPortForwarding", message));
+    }
     Ok(())
 }
 

@@ -23,7 +23,7 @@ pub fn remove(ctx: &Ctx<'_>, all: &mut Tables, id: &str) -> Result<(), Fault> {
     for port in own {
         match all.floating.get(&port.device).filter(|f| f.holder == port.id).map(Owned::for_cloud) {
             Some(f) if floating::router(all, &f).is_none() => floating::remove(all, f),
-            None if port.owner == "network:dhcp" => ports::remove(all, port),
+            None if port.owner == ports::DHCP => ports::remove(all, port),
             _ => {}
         }
     }

@@ -20,7 +20,7 @@ pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'
     found.ok_or_else(|| fault(404, "SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")))
 }
 
-fn json(p: &Pool, length: fn(u8) -> Length) -> Json {
+fn json(all: &Tables, visibility: &Visibility, p: &Pool, length: fn(u8) -> Length) -> Json {
     api::SubnetPool {
         id: p.id.clone(),
         name: p.name.clone(),
@@ -28,7 +28,7 @@ fn json(p: &Pool, length: fn(u8) -> Length) -> Json {
         min_prefixlen: length(p.min_length),
         max_prefixlen: length(p.max_length),
         is_default: p.is_default,
-        shared: p.shared,
+        shared: p.shared || visibility.is_granted(all, &p.id),
         prefixes: p.prefixes.iter().map(ToString::to_string).collect(),
         ip_version: if p.is_v6() { 6 } else { 4 },
         default_quota: p.quota,
@@ -42,13 +42,38 @@ fn json(p: &Pool, length: fn(u8) -> Length) -> Json {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::SubnetPool> {
     let all = &state.network;
     let visibility = Visibility::of(ctx);
-    let items = all.pools.iter().filter(|p| visibility.pool(all, p)).map(|p| json(p, Length::Text));
+    let items =
+        all.pools.iter().filter(|p| visibility.pool(all, p)).map(|p| json(all, &visibility, p, Length::Text));
     lists::of_items(ctx, &[], items)
 }
 
 /// `GET /v2.0/subnetpools/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::SubnetPool> {
-    lists::show(ctx, json(find(&state.network, &Visibility::of(ctx), ctx.param("id"))?, Length::Text))
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
+    lists::show(ctx, json(all, &visibility, find(all, &visibility, ctx.param("id"))?, Length::Text))
+}
+
+/// True if one network may have subnets of both pools, in the same IP version. `None` stands for no pool.
+pub fn may_share_network(all: &Tables, one: Option<&str>, other: Option<&str>) -> bool {
+    let scope = |pool: Option<&str>| all.pools.get(pool?)?.scope.as_ref();
+    one == other || scope(one).is_some() && scope(one) == scope(other)
+}
+
+/// Refuses a new scope that would split the subnets of a network between two.
+fn check_networks_keep_one_scope(all: &Tables, pool: &Pool) -> Result<(), Fault> {
+    for subnet in all.subnets.by(SubnetsBy::Pool(&pool.id)) {
+        let beside = all.subnets.by(SubnetsBy::Network(&subnet.network));
+        let pools = beside.filter_map(|other| all.pools.get(other.pool.as_ref()?));
+        let mut others = pools.filter(|other| other.id != pool.id && other.is_v6() == pool.is_v6());
+        if others.any(|other| other.scope != pool.scope) {
+            let message =
+                format!("The subnets of network {} must stay in one address scope.", subnet.network);
+            return Err(fault(400, "NetworkAddressScopeAffinityError", message));
+        }
+    }
+
+    Ok(())
 }
 
 /// Neighbouring and overlapping prefixes become one, as stock keeps them.
@@ -191,7 +216,7 @@ pub fn create(
         };
         set(all, &visibility, &mut p, new.settings)?;
 
-        let value = json(&p, Length::Text);
+        let value = json(all, &visibility, &p, Length::Text);
         all.pools.put(p);
         Ok(value)
     })
@@ -208,10 +233,15 @@ pub fn update(
     let mut p = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_SUBNETPOOL)?;
     let Update(new) = body.0?;
     visibility.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
-    set(all, &visibility, &mut p, new)?;
-    p.meta.touch(ctx.now);
 
-    let value = json(&p, Length::Number);
+    let old_scope = p.scope.clone();
+    set(all, &visibility, &mut p, new)?;
+    if p.scope != old_scope {
+        check_networks_keep_one_scope(all, &p)?;
+    }
+
+    p.meta.touch(ctx.now);
+    let value = json(all, &visibility, &p, Length::Number);
     all.pools.put(p);
     Ok(Success::new(value))
 }
@@ -302,12 +332,12 @@ fn find_scope<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<
     found.ok_or_else(|| fault(404, "AddressScopeNotFound", format!("Address scope {id} could not be found.")))
 }
 
-fn scope_json(s: &Scope) -> Json {
+fn scope_json(all: &Tables, visibility: &Visibility, s: &Scope) -> Json {
     api::AddressScope {
         id: s.id.clone(),
         project_id: s.project.clone(),
         name: s.name.clone(),
-        shared: s.shared,
+        shared: s.shared || visibility.is_granted(all, &s.id),
         ip_version: s.version,
         tenant_id: s.project.clone(),
     }
@@ -318,12 +348,15 @@ fn scope_json(s: &Scope) -> Json {
 pub fn scopes(ctx: &Ctx<'_>, state: &State) -> Listing<api::AddressScope> {
     let all = &state.network;
     let visibility = Visibility::of(ctx);
-    lists::of_items(ctx, &[], all.scopes.iter().filter(|s| visibility.scope(all, s)).map(scope_json))
+    let visible = all.scopes.iter().filter(|s| visibility.scope(all, s));
+    lists::of_items(ctx, &[], visible.map(|s| scope_json(all, &visibility, s)))
 }
 
 /// `GET /v2.0/address-scopes/{id}`.
 pub fn scope(ctx: &Ctx<'_>, state: &State) -> Shown<api::AddressScope> {
-    lists::show(ctx, scope_json(find_scope(&state.network, &Visibility::of(ctx), ctx.param("id"))?))
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
+    lists::show(ctx, scope_json(all, &visibility, find_scope(all, &visibility, ctx.param("id"))?))
 }
 
 /// `POST /v2.0/address-scopes`.
@@ -343,7 +376,7 @@ pub fn create_scope(
         let project = input::project(ctx, &new.owner)?;
         let name = new.settings.name.unwrap_or_default();
         let scope = Scope { id: ctx.new_uuid(), project, name, version, shared };
-        let rendered = scope_json(&scope);
+        let rendered = scope_json(&state.network, &Visibility::of(ctx), &scope);
         state.network.scopes.put(scope);
         Ok(rendered)
     })
@@ -369,7 +402,7 @@ pub fn update_scope(
     }
 
     scope.shared = shared;
-    let value = scope_json(&scope);
+    let value = scope_json(all, &visibility, &scope);
     all.scopes.put(scope);
     Ok(Success::new(value))
 }

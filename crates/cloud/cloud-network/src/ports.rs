@@ -22,6 +22,9 @@ use http_core::Fault;
 use levels::CloudLevel;
 use serde_json::Map;
 
+/// The `device_owner` of a DHCP server's port, which keeps no subnet and no network from being deleted.
+pub const DHCP: &str = "network:dhcp";
+
 pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Port, Fault> {
     let found = all.ports.get(id).filter(|p| visibility.port(all, p));
     found.ok_or_else(|| fault(404, "PortNotFound", format!("Port {id} could not be found.")))
@@ -451,8 +454,20 @@ fn set(
     let leaves_router = binding.1 == INTERFACE && (p.device != binding.0 || p.owner != INTERFACE);
     p.security |= leaves_router && all.networks.get(&p.network).is_none_or(|n| n.port_security);
 
+    let new_groups = cleared(new.security_groups);
+    let gets_groups = new_groups.as_ref().is_some_and(|ids| !ids.is_empty());
+    // The ports of balancers that release 0.4 has made lack port security.
+    p.security |= gets_groups && p.owner == cloud_state::balancer::PORT_OWNER;
     p.security = new.port_security_enabled.unwrap_or(p.security);
-    if let Some(ids) = cleared(new.security_groups) {
+
+    if let Some(list) = cleared(new.allowed_address_pairs) {
+        p.pairs = pairs(list, &p.mac)?;
+    }
+    if !p.security {
+        check_no_filters(p, new_groups.as_deref())?;
+    }
+
+    if let Some(ids) = new_groups {
         if !p.project.is_empty() {
             groups::ensure_default(all, &p.project, ctx.now);
         }
@@ -462,28 +477,30 @@ fn set(
         }
         p.groups = input::distinct("security_groups", ids)?;
         groups::check_alike(all, &p.groups)?;
-
-        // The ports of balancers that release 0.4 has made lack port security.
-        let is_balancers = p.owner == cloud_state::balancer::PORT_OWNER;
-        p.security |= is_balancers && !p.groups.is_empty() && new.port_security_enabled.is_none();
-    }
-
-    if let Some(list) = cleared(new.allowed_address_pairs) {
-        p.pairs = pairs(list, &p.mac)?;
     }
 
     if p.is_own() && p.qos_policy.is_some() {
         return Err(input::absent("QoS on the ports of routers"));
     }
 
-    if !p.security && !p.groups.is_empty() {
+    Ok(())
+}
+
+/// A port without port security has neither address pairs nor groups.
+fn check_no_filters(p: &Port, new_groups: Option<&[String]>) -> Result<(), Fault> {
+    if !p.pairs.is_empty() {
+        let message = "Port Security must be enabled in order to have allowed address pairs on a port.";
+        return Err(fault(409, "AddressPairAndPortSecurityRequired", message));
+    }
+
+    if new_groups.is_some_and(|ids| !ids.is_empty()) {
         let message =
             "Port security must be enabled and port must have an IP address in order to use security groups.";
         return Err(fault(400, "PortSecurityAndIPRequiredForSecurityGroups", message));
     }
-    if !p.security && !p.pairs.is_empty() {
-        let message = "Port Security must be enabled in order to have allowed address pairs on a port.";
-        return Err(fault(409, "AddressPairAndPortSecurityRequired", message));
+    if new_groups.is_none() && !p.groups.is_empty() {
+        let message = "Port security cannot be disabled until the port's security groups are removed.";
+        return Err(fault(409, "PortSecurityPortHasSecurityGroup", message));
     }
 
     Ok(())
@@ -512,6 +529,32 @@ pub fn check_ip_requests<'w>(
         return Err(fault(403, "PolicyNotAuthorized", message));
     }
     Ok(())
+}
+
+/// A subnet that the caller does not see gets 404. [`allocate`] refuses those of other networks with 400.
+fn check_subnets_exist(
+    all: &Tables,
+    visibility: &Visibility,
+    p: &Port,
+    ip_requests: Option<&[IpRequest]>,
+) -> Result<(), Fault> {
+    let own: Vec<&String> = all.subnets.by(SubnetsBy::Network(&p.network)).map(|s| &s.id).collect();
+    for id in ip_requests.into_iter().flatten().filter_map(|request| request.subnet.as_ref()) {
+        // Neutron looks no further in a network without subnets.
+        if !own.is_empty() && !own.contains(&id) {
+            crate::subnets::find(all, visibility, id)?;
+        }
+    }
+
+    Ok(())
+}
+
+/// Neutron trusts the ports of its own services, so they begin without port security. One that comes with
+/// filters needs it all the same.
+fn is_trusted(new: &api::PortSettings) -> bool {
+    let has_groups = new.security_groups.iter().flatten().any(|ids| !ids.is_empty());
+    let has_pairs = new.allowed_address_pairs.iter().flatten().any(|pairs| !pairs.is_empty());
+    new.device_owner.as_ref().is_some_and(|owner| owner.starts_with("network:")) && !has_groups && !has_pairs
 }
 
 /// The checks that need more than the network's tables.
@@ -557,7 +600,7 @@ fn create_one(
 
     quotas::check(all, &project, "port", 1)?;
     let mut p = new(ctx, all, &project, &network.id, "", "");
-    p.security = network.port_security;
+    p.security = network.port_security && !is_trusted(&settings);
 
     let ip_requests = parse_ip_requests(settings.fixed_ips.take())?;
     let has_groups = matches!(settings.security_groups, Some(Some(_)));
@@ -570,6 +613,7 @@ fn create_one(
     }
 
     check_ip_requests(all, visibility, &p, ip_requests.iter().flatten())?;
+    check_subnets_exist(all, visibility, &p, ip_requests.as_deref())?;
     let to = IpOwner { network: &network_id, owner: &p.owner, mac: &p.mac, has: &[] };
     p.ips = allocate(ctx, all, to, ip_requests.as_deref())?;
 
@@ -600,6 +644,7 @@ pub fn update(
     let ip_requests = parse_ip_requests(settings.fixed_ips.take())?;
     set(ctx, all, &visibility, &mut p, settings)?;
     check_ip_requests(all, &visibility, &p, ip_requests.iter().flatten())?;
+    check_subnets_exist(all, &visibility, &p, ip_requests.as_deref())?;
 
     if ip_requests.is_some() || p.mac != mac {
         let keep = |f: &Fixed| IpRequest { subnet: Some(f.subnet.clone()), address: Some(f.address) };
@@ -622,7 +667,7 @@ pub fn update(
 
 /// Floating addresses whose port has gone, or has lost the address that they lead to, lead nowhere.
 /// Such forwardings go.
-fn drop_lost_targets(all: &mut Tables, port: &str) {
+pub(crate) fn drop_lost_targets(all: &mut Tables, port: &str) {
     let has = |a: IpAddr| all.ports.get(port).is_some_and(|p| p.ips.iter().any(|f| f.address == a));
     let lost =
         all.floating.by(FloatingBy::Port(port)).filter(|f| f.target.as_ref().is_some_and(|t| !has(t.fixed)));

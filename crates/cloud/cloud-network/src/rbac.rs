@@ -111,6 +111,14 @@ fn set_open(ctx: &Ctx<'_>, all: &mut Tables, p: &RbacPolicy, is_open: bool) {
     }
 }
 
+/// Only administrators share with all projects.
+fn check_target(ctx: &Ctx<'_>, target: &str) -> Result<(), Fault> {
+    if target == ALL_PROJECTS && !Visibility::of(ctx).is_admin {
+        return Err(forbidden("create_rbac_policy:target_tenant"));
+    }
+    Ok(())
+}
+
 /// Takes one policy out, puts another of the same resource in, or both.
 fn replace(
     ctx: &Ctx<'_>,
@@ -128,11 +136,12 @@ fn replace(
     }
 
     if let Some(new) = new {
-        let is_for_all = new.target == ALL_PROJECTS;
-        if (is_for_all || new.access == Access::External) && !Visibility::of(ctx).is_admin {
+        check_target(ctx, &new.target)?;
+        if new.access == Access::External && !Visibility::of(ctx).is_admin {
             return Err(forbidden("create_rbac_policy:target_tenant"));
         }
 
+        let is_for_all = new.target == ALL_PROJECTS;
         if is_for_all && open || is_stored(all, &new.object, new.access, &new.target) {
             return Err(fault(
                 409,
@@ -213,6 +222,8 @@ pub fn create(
     body: api::CreateRbacPolicy,
 ) -> Result<Created<One<api::RbacPolicy>>, Halt> {
     let new = body.rbac_policy;
+    check_target(ctx, &new.target_tenant)?;
+
     let all = &state.network;
     let (_, object_type) =
         OBJECT_TYPES.into_iter().find(|(t, _)| *t == new.object_type).expect("all types are listed");

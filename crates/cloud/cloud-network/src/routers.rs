@@ -255,8 +255,8 @@ pub fn remove(ctx: &Ctx<'_>, all: &mut Tables, id: &str) -> Result<(), Fault> {
 fn interface(r: &Router, p: &Port) -> api::Interface {
     api::Interface {
         id: r.id.clone(),
-        project_id: r.project.clone(),
-        tenant_id: r.project.clone(),
+        project_id: p.project.clone(),
+        tenant_id: p.project.clone(),
         port_id: p.id.clone(),
         network_id: p.network.clone(),
         subnet_id: p.ips.last().map(|f| f.subnet.clone()),
@@ -274,6 +274,22 @@ fn check_overlap(all: &Tables, r: &Router, new: &Subnet) -> Result<(), Fault> {
 
         if overlap(&s.cidr, &new.cidr) {
             return Err(dependents::overlapping(new, s));
+        }
+    }
+
+    Ok(())
+}
+
+/// A subnet's owner keeps the addresses outside its pools for its own routers.
+fn check_in_pools(all: &Tables, visibility: &Visibility, p: &Port) -> Result<(), Fault> {
+    for fixed in &p.ips {
+        let Some(subnet) = all.subnets.get(&fixed.subnet) else { continue };
+        if !visibility.owns(&subnet.project) && !subnet.ranges.iter().any(|range| range.has(fixed.address)) {
+            let message = format!(
+                "Port {} has an address outside the allocation pools of subnet {}, which is another project's",
+                p.id, subnet.id
+            );
+            return Err(bad_of("router", message));
         }
     }
 
@@ -321,12 +337,18 @@ pub fn attach(
             for s in p.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)) {
                 check_overlap(all, &r, s)?;
             }
+            check_in_pools(all, visibility, &p)?;
 
-            (p.device, p.owner) = (r.id.clone(), INTERFACE.to_owned());
+            p.device = r.id.clone();
+            p.owner = INTERFACE.to_owned();
             if p.qos_policy.is_some() {
                 return Err(input::absent("QoS on the ports of routers"));
             }
-            (p.security, p.groups, p.pairs) = (false, Vec::new(), Vec::new());
+
+            // A router masquerades by this address, so a group with it would let in all that is behind it.
+            p.groups.clear();
+            p.pairs.clear();
+            p.security = false;
             p
         }
         (Some(id), None) => {

@@ -5,7 +5,7 @@ use crate::input::{self, bad, cleared, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
 use crate::visibility::Visibility;
-use crate::{networks, policy as rule, pools, quotas, sharing};
+use crate::{networks, policy as rule, pools, ports, quotas, sharing};
 use cloud_api::network::{Create, Resource, Route, RouteSetting, Update, subnets as api};
 use cloud_api::{NoContent, Success};
 use cloud_route::Deferred;
@@ -300,8 +300,9 @@ pub fn create_one(
         )));
     }
 
-    if beside().any(|s| s.is_v6() == cidr.addr().is_ipv6() && s.pool != pool) {
-        let message = "Subnets hosted on the same network must be allocated from the same subnet pool.";
+    let is_foreign = |s: &Subnet| !pools::may_share_network(all, s.pool.as_deref(), pool.as_deref());
+    if beside().any(|s| s.is_v6() == cidr.addr().is_ipv6() && is_foreign(s)) {
+        let message = "The subnets of a network must come from one subnet pool, or from one address scope.";
         return Err(fault(400, "NetworkSubnetPoolAffinityError", message));
     }
 
@@ -386,8 +387,8 @@ fn check_modes(s: &Subnet) -> Result<(), Fault> {
 
 /// Guests that are there already make themselves an address of the new subnet.
 fn add_auto(ctx: &Ctx<'_>, all: &mut Tables, s: &Subnet) {
-    let ports: Vec<_> =
-        all.ports.by(PortsBy::Network(&s.network)).filter(|p| !p.is_own()).map(Owned::for_cloud).collect();
+    let ports = all.ports.by(PortsBy::Network(&s.network)).filter(|p| !p.is_own() || p.owner == ports::DHCP);
+    let ports: Vec<_> = ports.map(Owned::for_cloud).collect();
     for mut p in ports {
         p.ips.push(Fixed { subnet: s.id.clone(), address: addresses::of_mac(&s.cidr, &p.mac) });
         p.meta.touch(ctx.now);
@@ -447,7 +448,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let ports: Vec<_> = all.ports.by(PortsBy::Subnet(&s.id)).map(Owned::for_cloud).collect();
 
     // (Addresses that guests make themselves hold nobody up.)
-    if ports.iter().any(|p| p.is_own() || !s.is_auto()) {
+    if ports.iter().any(|p| p.owner != ports::DHCP && (p.is_own() || !s.is_auto())) {
         let message = format!(
             "Unable to complete operation on subnet {}: One or more ports have an IP allocation from this subnet.",
             s.id
@@ -456,9 +457,11 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     }
 
     for mut p in ports {
+        let id = p.id.clone();
         p.ips.retain(|f| f.subnet != s.id);
         p.meta.touch(ctx.now);
         all.ports.put(p);
+        ports::drop_lost_targets(all, &id);
     }
 
     if let Some(mut n) = all.networks.get(&s.network).map(Owned::for_cloud) {

@@ -21,13 +21,16 @@ pub fn find<'t>(all: &'t Tables, visibility: &Visibility, id: &str) -> Result<&'
     found.ok_or_else(|| fault(404, "TrunkNotFound", format!("Trunk {id} could not be found.")))
 }
 
-/// The trunk that the path names, if it is not locked.
-fn enabled(ctx: &Ctx<'_>, all: &Tables, rule: Rule) -> Result<Trunk, Fault> {
-    let trunk = find(all, &Visibility::of(ctx), ctx.param("id"))?.to_change(ctx, rule)?;
+/// The trunk that the path names.
+fn named(ctx: &Ctx<'_>, all: &Tables, rule: Rule) -> Result<Trunk, Fault> {
+    find(all, &Visibility::of(ctx), ctx.param("id"))?.to_change(ctx, rule)
+}
+
+fn check_enabled(trunk: &Trunk) -> Result<(), Fault> {
     if !trunk.up {
         return Err(fault(409, "TrunkDisabled", format!("Trunk {} is currently disabled.", trunk.id)));
     }
-    Ok(trunk)
+    Ok(())
 }
 
 fn shown(all: &Tables, trunk: &Trunk) -> api::Trunk {
@@ -71,8 +74,11 @@ pub fn list_subports(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Subpor
 /// A port of the caller that is in no trunk.
 fn free_port(ctx: &Ctx<'_>, all: &Tables, id: &str) -> Result<Port, Fault> {
     let p = ports::find(all, &Visibility::of(ctx), id)?.to_change(ctx, rule::UPDATE_PORT)?;
-    if p.trunk.is_some() || p.is_own() {
-        return Err(fault(409, "TrunkPortInUse", format!("Port {id} is in use by a trunk or a router.")));
+    if p.trunk.is_some() {
+        return Err(fault(409, "TrunkPortInUse", format!("Port {id} is in use by a trunk.")));
+    }
+    if p.is_own() {
+        return Err(fault(409, "TrunkPortInUse", format!("Port {id} is in use as {}.", p.owner)));
     }
 
     Ok(p)
@@ -178,8 +184,7 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::TrunkSettings>>,
 ) -> Shown<api::Trunk> {
-    let mut trunk =
-        find(&state.network, &Visibility::of(ctx), ctx.param("id"))?.to_change(ctx, rule::UPDATE_TRUNK)?;
+    let mut trunk = named(ctx, &state.network, rule::UPDATE_TRUNK)?;
     let Update(new) = body.0?;
     rename(new.naming, &mut trunk.name, &mut trunk.meta);
     trunk.up = new.admin_state_up.unwrap_or(trunk.up);
@@ -189,7 +194,8 @@ pub fn update(
 
 /// `DELETE /v2.0/trunks/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let trunk = enabled(ctx, &state.network, rule::DELETE_TRUNK)?;
+    let trunk = named(ctx, &state.network, rule::DELETE_TRUNK)?;
+    check_enabled(&trunk)?;
     subports::dissolve(&mut state.network, &trunk.parent);
     Ok(NoContent::EMPTY)
 }
@@ -200,8 +206,11 @@ pub fn add_subports(
     state: &mut State,
     body: api::SubportSettings,
 ) -> Result<Success<api::Trunk>, Halt> {
-    let mut trunk = enabled(ctx, &state.network, rule::ADD_SUBPORTS)?;
+    let mut trunk = named(ctx, &state.network, rule::ADD_SUBPORTS)?;
+    // Neutron refuses a wrong subport before a disabled trunk.
     add(ctx, &mut state.network, &trunk, &body.sub_ports)?;
+    check_enabled(&trunk)?;
+
     trunk.meta.touch(ctx.now);
     Ok(Success::new(store(&mut state.network, trunk)))
 }
@@ -212,7 +221,9 @@ pub fn remove_subports(
     state: &mut State,
     body: api::SubportSettings,
 ) -> Result<Success<api::Trunk>, Halt> {
-    let mut trunk = enabled(ctx, &state.network, rule::REMOVE_SUBPORTS)?;
+    let mut trunk = named(ctx, &state.network, rule::REMOVE_SUBPORTS)?;
+    check_enabled(&trunk)?;
+
     let all = &mut state.network;
     for api::SubportSetting { port_id, .. } in body.sub_ports {
         let found = all

@@ -33,6 +33,7 @@ mod members;
 mod network;
 mod network_addresses;
 mod network_changes;
+mod network_like_neutron;
 mod network_names;
 mod network_policies;
 mod network_rules;
