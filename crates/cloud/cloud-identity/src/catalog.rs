@@ -15,6 +15,7 @@ use cloud_state::identity::{
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// Stands for scheme and host in the endpoints of our own services.
 pub const CLOUD: &str = "$(cloud)s";
@@ -167,24 +168,39 @@ pub fn update_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(answer)
 }
 
-/// `DELETE /v3/regions/{region_id}`.
-pub fn delete_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+/// The ids of a region and of all below it.
+fn region_tree(all: &Tables, top: &str) -> BTreeSet<String> {
+    let mut tree = BTreeSet::new();
+    let mut open = vec![top];
+    while let Some(id) = open.pop() {
+        // An import may have brought a circle.
+        if tree.insert(id.to_owned()) {
+            let below = all.regions.iter().filter(|region| region.parent.as_deref() == Some(id));
+            open.extend(below.map(|region| region.id.as_str()));
+        }
+    }
+    tree
+}
+
+/// `DELETE /v3/regions/{region_id}`: with the regions below it.
+pub fn delete_region(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let id = ctx.param("region_id");
     let all = &mut state.identity;
     find_region(all, id)?;
 
-    let below: Vec<String> =
-        all.regions.iter().filter(|r| r.parent.as_deref() == Some(id)).map(|r| r.id.clone()).collect();
-    if !below.is_empty() || all.endpoints.iter().any(|e| e.region.as_deref() == Some(id)) {
+    let tree = region_tree(all, id);
+    if all.endpoints.iter().any(|e| e.region.as_ref().is_some_and(|region| tree.contains(region))) {
         let message = format!(
             "Unable to delete region {id} because it or its child regions have associated endpoints."
         );
         return Err(Fault::forbidden(message).into());
     }
 
-    crate::limits::remove_registered(all, RegisteredLimitsBy::Region(id));
-    all.regions.remove(id);
-    Ok(Answer::empty(204))
+    for region in &tree {
+        crate::limits::remove_registered(all, RegisteredLimitsBy::Region(region));
+        all.regions.remove(region);
+    }
+    Ok(NoContent::EMPTY)
 }
 
 fn service_view(ctx: &Ctx<'_>, s: &CatalogService) -> api::Service {

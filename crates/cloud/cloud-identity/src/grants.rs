@@ -223,6 +223,8 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Result<Success<RoleAssignmen
     let mut lines = Vec::new();
     for a in all.assignments.iter() {
         match is_effective {
+            // Keystone lists no effective roles on the system. Here `scope.system` asks for them.
+            true if a.target == AssignmentTarget::System && !system => {}
             true => lines.extend(effects(all, a, user.as_deref())),
             false => lines.push(Line { from: a, user: None, target: a.target.clone(), role: a.role.clone() }),
         }

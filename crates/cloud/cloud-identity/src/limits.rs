@@ -207,6 +207,11 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, new: NewLimit) -> Result<LimitView, Faul
         _ => return Err(Fault::bad_request("A limit has either a 'project_id' or a 'domain_id'.")),
     };
 
+    all.services.get(&new.service_id).ok_or_else(|| invalid("service_id", &new.service_id))?;
+    if let Some(region) = &new.region_id {
+        all.regions.get(region).ok_or_else(|| invalid("region_id", region))?;
+    }
+
     if holder.is_domain() && enforced(all, &new.service_id).is_some() {
         return Err(Fault::bad_request(
             "This service enforces the limits of projects, not those of domains.",

@@ -392,7 +392,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/v3/regions/{region_id}", under(rule::GET_REGION), catalog::region),
     change(Put, "/v3/regions/{region_id}", under(rule::CREATE_REGION), catalog::create_region),
     change(Patch, "/v3/regions/{region_id}", under(rule::UPDATE_REGION), catalog::update_region),
-    change(Delete, "/v3/regions/{region_id}", under(rule::DELETE_REGION), catalog::delete_region),
+    route!(Delete, "/v3/regions/{region_id}", rule::DELETE_REGION, catalog::delete_region),
     route!(Get, "/v3/services", rule::LIST_SERVICES, catalog::services),
     route!(Post, "/v3/services", rule::CREATE_SERVICE, catalog::create_service),
     route!(Get, "/v3/services/{service_id}", rule::GET_SERVICE, catalog::service),

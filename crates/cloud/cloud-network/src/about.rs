@@ -235,7 +235,10 @@ fn shown_agent(h: &Host) -> api::Agent {
 
 /// Neutron refuses nobody a list: it leaves out what the caller may not see.
 fn visible_agents<'s>(ctx: &Ctx<'_>, state: &'s State) -> impl Iterator<Item = api::Agent> + use<'s> {
-    let hosts = rule::GET_AGENT.allows(ctx).then(|| state.network.hosts.iter());
+    let is_strict = ctx.local.options.roles.is_strict(&state.identity);
+    let rule = if is_strict { rule::GET_AGENT } else { rule::GET_AGENT_AS_BEFORE };
+
+    let hosts = rule.allows(ctx).then(|| state.network.hosts.iter());
     hosts.into_iter().flatten().map(shown_agent)
 }
 

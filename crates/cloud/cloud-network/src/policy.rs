@@ -12,7 +12,9 @@ cloud_state::rules! {
     GET_RESOURCES = "get_resources", ANYBODY;
     GET_EXTENSION = "get_extension", ANYBODY;
     GET_AGENTS = "get_agents", ANYBODY;
-    GET_AGENT = "get_agent", &[Admin, SystemReader];
+    GET_AGENT = "get_agent", ADMIN;
+    /// What releases up to 0.5 allowed. A cloud that one of them has made keeps it.
+    GET_AGENT_AS_BEFORE = "get_agent", &[Admin, SystemReader];
     GET_AVAILABILITY_ZONE = "get_availability_zone", ANYBODY;
     GET_SERVICE_PROVIDER = "get_service_provider", ANYBODY;
     GET_NETWORK_IP_AVAILABILITIES = "get_network_ip_availabilities", ANYBODY;

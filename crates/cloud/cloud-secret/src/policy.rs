@@ -1,10 +1,10 @@
 //! The rules of this service. As in Barbican, the role `admin` opens only the secrets of the project that its
 //! token is for, and another project's secret answers 403.
 
-use cloud_state::Ctx;
 use cloud_state::identity::Caller;
-use cloud_state::rights::Grant::If;
-use cloud_state::rights::{ADMIN, ANYBODY, Target, only_reads};
+use cloud_state::rights::Grant::{Admin, If, SystemAdmin};
+use cloud_state::rights::{ANYBODY, Target, only_reads};
+use cloud_state::{Ctx, State};
 use http_core::Fault;
 
 pub fn denied() -> Fault {
@@ -31,17 +31,34 @@ fn is_writing_owner(caller: &Caller, target: &Target) -> bool {
     is_owner(caller, target) && !only_reads(caller)
 }
 
+fn is_service_admin(caller: &Caller, _: &Target) -> bool {
+    caller.role_names.contains("key-manager:service-admin")
+}
+
 cloud_state::rules! {
     refusal;
     /// An ACL can admit any user, so each handler then checks one of the other rules on its entity.
     USE = "key-manager:use", ANYBODY;
-    QUOTAS = "key-manager:quotas", ADMIN;
+    /// To manage the quotas of all projects. Each handler then calls [`check_quotas`].
+    QUOTAS = "key-manager:quotas", &[Admin, If(is_service_admin)];
+    /// Barbican's own rule for that.
+    STRICT_QUOTAS = "key-manager:quotas", &[SystemAdmin, If(is_service_admin)];
     /// To see all of an entity but its payload, and to be its consumer.
     SHOW = "key-manager:show", &[If(is_owner), If(is_listed)];
     /// To get its payload.
     DECRYPT = "key-manager:decrypt", &[If(is_writing_owner), If(is_listed)];
     /// To change or delete it, and to see its ACL.
     MANAGE = "key-manager:manage", &[If(is_owner)];
+}
+
+/// In a cloud that a release up to 0.5 has made, each administrator keeps the right to manage quotas.
+pub fn check_quotas(ctx: &Ctx<'_>, state: &State) -> Result<(), Fault> {
+    if ctx.local.options.roles.is_strict(&state.identity) && !STRICT_QUOTAS.allows(ctx) {
+        return Err(Fault::forbidden(
+            "Quotas of secrets need an administrator's token for the system, or the role key-manager:service-admin.",
+        ));
+    }
+    Ok(())
 }
 
 /// The project that the caller's token is for.

@@ -51,6 +51,8 @@ pub fn list(
     state: &State,
     Query(window): Query<api::Window>,
 ) -> Result<Success<api::AllQuotas>, Halt> {
+    policy::check_quotas(ctx, state)?;
+
     let listed = |quota: &Quota| api::ProjectQuotas {
         project_id: Some(quota.project.clone()),
         project_quotas: view(|name| quota.limits.get(name).copied()),
@@ -61,12 +63,15 @@ pub fn list(
 }
 
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ProjectQuotas>, Halt> {
+    policy::check_quotas(ctx, state)?;
+
     let quota = state.key_manager.quotas.get(ctx.param("project_id")).ok_or_else(missing)?;
     let project_quotas = view(|name| quota.limits.get(name).copied());
     Ok(Success::new(api::ProjectQuotas { project_id: None, project_quotas }))
 }
 
 pub fn replace(ctx: &Ctx<'_>, state: &mut State, body: api::SetQuotas) -> Result<NoContent, Halt> {
+    policy::check_quotas(ctx, state)?;
     state.check_level(CloudLevel::V4, "quotas of secrets")?;
     let project = ctx.param("project_id").to_owned();
     if state.identity.projects.get(&project).is_none() {
@@ -87,6 +92,8 @@ pub fn replace(ctx: &Ctx<'_>, state: &mut State, body: api::SetQuotas) -> Result
 }
 
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+    policy::check_quotas(ctx, state)?;
+
     match state.key_manager.quotas.remove(ctx.param("project_id")) {
         true => Ok(NoContent::EMPTY),
         false => Err(missing().into()),

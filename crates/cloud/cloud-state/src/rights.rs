@@ -53,6 +53,12 @@ impl RoleOptions {
         self.are_scoped.unwrap_or_else(|| all.has_strict_defaults())
     }
 
+    /// True if Zed's rules hold also where releases up to 0.5 allowed more: in a cloud that a later one has
+    /// made, unless its operator has turned scoped roles off.
+    pub fn is_strict(&self, all: &Tables) -> bool {
+        all.has_strict_defaults() && self.confines_admin(all)
+    }
+
     /// True for the id of the administrators' project.
     pub fn is_admin_project(&self, all: &Tables, id: &str) -> bool {
         let project = all.projects.get(id).filter(|project| project.name == self.admin_project);
@@ -255,8 +261,11 @@ impl Grant {
     }
 }
 
+/// The roles whose holder changes things also if it is a `reader`.
+pub(crate) const CHANGING_ROLES: [&str; 4] = ["member", "_member_", "admin", "service"];
+
 fn may_change(caller: &Caller) -> bool {
-    ["member", "_member_", "admin", "service"].iter().any(|role| caller.has(role))
+    CHANGING_ROLES.iter().any(|role| caller.has(role))
 }
 
 /// True for a user that Heat has made for a stack's guests, who only signal to Heat. In Zed, any role lets

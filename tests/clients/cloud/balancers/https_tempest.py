@@ -44,8 +44,6 @@ settings = {
 }
 configure(folder, False, settings)
 base = importlib.import_module("octavia_tempest_plugin.tests.test_base").LoadBalancerBaseTestWithCompute
-# Here administrators set quotas. Barbican has a role of its own for that.
-importlib.import_module(f"{BARBICAN}.base").BaseKeyManagerTest.credentials[1].append("admin")
 certificates = importlib.import_module("octavia_tempest_plugin.common.cert_utils")
 
 

@@ -9,7 +9,7 @@ use http_core::Method::{Delete, Get, Patch, Post, Put};
 use serde_json::{Value, json};
 
 /// An application credential of a user, and a token that was got with it.
-fn credential(w: &mut World, user: &str, name: &str, more: Value) -> (Value, String) {
+pub fn credential(w: &mut World, user: &str, name: &str, more: Value) -> (Value, String) {
     let token = w.token(name, "pw", Some(name));
     let mut body = json!({"name": format!("c{}", w.hashed), "unrestricted": false});
     body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());

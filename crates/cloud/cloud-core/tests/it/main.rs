@@ -17,6 +17,7 @@ mod external_dns;
 mod golden;
 mod guests;
 mod holders;
+mod identity_like_keystone;
 mod identity_policy;
 mod image_data;
 mod image_policy;

@@ -1,10 +1,11 @@
 //! With scoped roles the `admin` of a project is its member, on every route of every service.
 
 use crate::world::World;
-use cloud_core::Options;
 use cloud_core::fuzz::Scene;
 use cloud_core::identity::SERVICE;
-use http_core::Method::Get;
+use cloud_core::{Cloud, Options};
+use http_core::Method::{Delete, Get, Post, Put};
+use replica::Machine;
 use serde_json::{Value, json};
 
 fn scoped() -> Scene {
@@ -142,6 +143,79 @@ fn a_new_cloud_confines_admin_and_an_upgraded_one_warns() {
         assert_eq!(is_administrator(w, &boss), rules, "{is_new} {option:?}");
         assert_eq!(is_warned(w), warns, "{is_new} {option:?}");
         w.ok(&boss, Get, "/image/v2/images", Value::Null);
+    }
+}
+
+/// A new user with this role on the system, and its token for that.
+fn system_token(w: &mut World, role: &str) -> String {
+    let name = format!("system-{role}");
+    let (user, _) = w.user(&name, "reader");
+    let role = w.role(role);
+    w.put(&format!("/v3/system/users/{user}/roles/{role}"));
+
+    let answer = w.login(World::password(&name, "pw"), json!({"system": {"all": true}}));
+    answer.header("x-subject-token").unwrap().to_owned()
+}
+
+/// Clouds, each with true if it has Zed's rules where releases up to 0.5 allowed more.
+fn new_and_upgraded_clouds() -> [(World, bool); 4] {
+    [
+        (World::strict(options_with(None)), true),
+        (World::strict(options_with(Some(false))), false),
+        (World::with(1, options_with(None)), false),
+        (World::with(1, options_with(Some(true))), false),
+    ]
+}
+
+#[test]
+fn the_systems_reader_sees_network_agents_only_in_an_upgraded_cloud() {
+    for (mut w, is_strict) in new_and_upgraded_clouds() {
+        let host = json!({"address": "192.0.2.1", "vcpus": 1, "memory_mib": 1024, "disk_gib": 1,
+            "hypervisor": "QEMU", "version": 1});
+        let made = w.post("/compute/agents", json!({"agent": {"host": "node"}}));
+        let secret = made["agent"]["secret"].as_str().unwrap();
+        let level = Cloud::NEWEST_LEVEL.to_string();
+        let headers = [("x-auth-token", secret), (levels::HEADER, level.as_str())];
+        let report = w.request(Post, "/compute/agents/node/told", &headers, &json!({"host": host}));
+        assert_eq!(w.send(0, report).unwrap().status, 204);
+
+        let admin = w.admin.clone();
+        let reader = system_token(&mut w, "reader");
+        for (token, count) in [(admin, 1), (reader, usize::from(!is_strict))] {
+            let agents = w.ok(&token, Get, "/network/v2.0/agents", Value::Null);
+            assert_eq!(agents["agents"].as_array().unwrap().len(), count, "{is_strict}");
+        }
+    }
+}
+
+#[test]
+fn a_new_cloud_has_barbicans_rule_for_quotas() {
+    for (mut w, is_strict) in new_and_upgraded_clouds() {
+        w.post("/v3/roles", json!({"role": {"name": "key-manager:service-admin"}}));
+        let (keeper, project) = w.user("keeper", "member");
+        let member = w.token("keeper", "pw", Some("keeper"));
+        let quotas = format!("/key-manager/v1/project-quotas/{project}");
+        let requests = [
+            (Put, quotas.as_str(), json!({"project_quotas": {"secrets": 3}})),
+            (Get, quotas.as_str(), Value::Null),
+            (Get, "/key-manager/v1/project-quotas", Value::Null),
+            (Delete, quotas.as_str(), Value::Null),
+        ];
+        let check = |w: &mut World, token: &str, is_allowed: bool| {
+            let statuses =
+                requests.clone().map(|(method, path, body)| w.call(token, method, path, body).status);
+            assert_eq!(statuses, if is_allowed { [204, 200, 200, 204] } else { [403; 4] }, "{is_strict}");
+        };
+
+        let admin = w.admin.clone();
+        let system_admin = system_token(&mut w, "admin");
+        check(&mut w, &admin, !is_strict);
+        check(&mut w, &system_admin, true);
+        check(&mut w, &member, false);
+
+        let role = w.role("key-manager:service-admin");
+        w.put(&format!("/v3/projects/{project}/users/{keeper}/roles/{role}"));
+        check(&mut w, &member, true);
     }
 }
 

@@ -3,8 +3,9 @@
 
 use super::grantor::Grantor;
 use super::password_rules::Authorization;
-use super::rows::{Actor, Assignment, AssignmentTarget, Project, Tables, User};
+use super::rows::{Actor, Assignment, AssignmentTarget, Credential, Project, Tables, User};
 use super::token::{Scope, Token, micros};
+use crate::rights::CHANGING_ROLES;
 use crate::state::State;
 use crate::timestamp::Timestamp;
 use http_core::{Method, path_fits};
@@ -192,6 +193,24 @@ impl Tables {
         trust.roles.is_subset(&held).then(|| &self.with_implied(trust.roles.clone()) & &held)
     }
 
+    /// The roles that an application credential gives, out of those that its user has. As in Zed, these are
+    /// the named ones. A cloud that a release up to 0.5 has made also gives those that they imply.
+    fn credential_roles(&self, credential: &Credential, held: &BTreeSet<String>) -> BTreeSet<String> {
+        let named: BTreeSet<String> = credential.roles.iter().cloned().collect();
+        let mut roles = &self.with_implied(named.clone()) & held;
+        if !self.has_strict_defaults() {
+            return roles;
+        }
+
+        // Beside roles of the operator's own, `reader` is what keeps a token from changing things.
+        let name_of = |id: &String| self.roles.get(id).map_or("", |role| role.name.as_str());
+        let may_change = roles.iter().any(|id| CHANGING_ROLES.contains(&name_of(id)));
+        let needs_reader = !may_change && !roles.is_disjoint(&named);
+
+        roles.retain(|id| named.contains(id) || needs_reader && name_of(id) == "reader");
+        roles
+    }
+
     /// The caller that a grantor would be after a new login. `None` if that login would fail.
     pub fn caller_of_grantor(&self, grantor: &Grantor, now: Utime) -> Option<Caller> {
         let trust = grantor.trust.as_ref().and_then(|id| self.trusts.get(id));
@@ -253,8 +272,7 @@ impl Tables {
                 if c.expires.is_some_and(|e| e <= now) {
                     return None;
                 }
-                let granted = self.with_implied(c.roles.iter().cloned().collect());
-                roles.retain(|r| granted.contains(r));
+                roles = self.credential_roles(c, &roles);
             }
 
             if roles.is_empty() {

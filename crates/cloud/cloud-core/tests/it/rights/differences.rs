@@ -93,7 +93,7 @@ pub const LAXER: &[Difference] = &[
         },
     },
     Difference {
-        reason: "Each administrator of the cloud sets quotas of secrets. Barbican has a role of its own for that.",
+        reason: "An upgraded cloud, such as the scene's, lets each administrator set quotas of secrets.",
         applies: |step| step.caller.rules_the_cloud() && step.line.path.contains("/project-quotas"),
     },
     Difference {
