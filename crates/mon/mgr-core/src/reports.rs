@@ -99,6 +99,14 @@ impl Sender<'_> {
 }
 
 impl Manager {
+    /// The daemons that report a value for an option, each with that of each source.
+    pub fn reported_values<'a>(
+        &'a self,
+        option: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a BTreeMap<i32, String>)> {
+        self.daemons.values().filter_map(move |d| Some((d.name.as_str(), d.config.values.get(option)?)))
+    }
+
     /// `mgr_open`, `mgr_report`, `mgr_close` or `pg_stats`; gives the answer.
     pub fn message(
         &mut self,

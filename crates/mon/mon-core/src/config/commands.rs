@@ -1,10 +1,11 @@
 //! `config *` and `config-key *`.
 
 use crate::config;
-use crate::config::{ConfigLocation, Who};
+use crate::config::{ConfigLocation, Who, effect};
 use crate::options;
-use crate::run::Run::{self, Config, Keys, Read};
-use crate::state::{self, View};
+use crate::run::Run::{self, Across, Config, Keys, Read};
+use crate::state::{self, PendingState, View};
+use crate::volatile::VolatileState;
 use bytes::Bytes;
 use command::print::{Align, TextTable};
 use command::{Answer, CommandRequest, Format, Output, as_json, done, fail, need, render, text};
@@ -15,7 +16,7 @@ use types::Errno;
 use types::conf::ConfFile;
 
 pub(crate) const COMMANDS: &[(&str, Run)] = &[
-    ("config set", Config(set)),
+    ("config set", Across(set)),
     ("config rm", Config(rm)),
     ("config get", Read(get)),
     ("config dump", Read(dump)),
@@ -45,7 +46,8 @@ fn who(a: &CommandRequest) -> Result<Who, (Errno, String)> {
     Who::parse(&w).ok_or((Errno::EINVAL, format!("unrecognized config target '{w}'")))
 }
 
-fn set(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) -> Answer {
+fn set(v: &View, volatile: &VolatileState, pending: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
+    let config = &mut pending.config;
     let name = options::normalize(&need(a, "name")?);
     let value = a.text("value");
     let Some(opt) = options::find(&name) else {
@@ -55,18 +57,15 @@ fn set(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) -> Answer
             return done(format!("loligo ignores {name}: only a module of stock's manager can read it"));
         }
         if a.flag("force") {
-            return set_raw(v, config, a, &name, value);
+            set_raw(v, config, a, &name, value)?;
+            return done(format!("loligo ignores {name}: it knows no such option"));
         }
         return fail(Errno::EINVAL, format!("unrecognized config option '{name}'"));
     };
     let value = options::check(&opt, &value).map_err(|e| (Errno::EINVAL, e))?;
-    let stored = set_raw(v, config, a, &name, value)?;
-
-    // It cannot be refused: stock's daemons and clients take their configuration from these monitors, too.
-    if opt.is_ignored() {
-        return done(format!("loligo ignores {name}: only stock's daemons and clients read it"));
-    }
-    Ok(stored)
+    let caveat = effect::caveat(v, &volatile.manager, &who(a)?, &opt, &value);
+    set_raw(v, config, a, &name, value)?;
+    done(caveat.unwrap_or_default())
 }
 
 fn set_raw(

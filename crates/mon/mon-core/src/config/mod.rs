@@ -1,6 +1,7 @@
 //! Central configuration: `config set|get|rm|dump|log`, and what each session is sent as `MConfig`.
 
 pub(crate) mod commands;
+mod effect;
 mod help;
 mod location;
 mod state;
