@@ -2,7 +2,7 @@
 
 use crate::layout::{DASHBOARD, Layout, NFS, S3, STEWARD};
 use crate::up_cloud::{self, Settings};
-use crate::{foreground, process, up_nfs, up_s3, up_steward};
+use crate::{foreground, process, service, up_nfs, up_s3, up_steward};
 use anyhow::ensure;
 use cmdline::{ClusterDir, Output};
 use runtime::say::Progress;
@@ -107,9 +107,18 @@ async fn run(args: DirArgs) -> anyhow::Result<()> {
          docs/operate/shutdown.md",
         layout.dir.display()
     );
-    foreground::check_unclaimed(&layout)?;
 
-    let stopped = stop_all(&layout).await?;
+    let mut stopped = 0;
+    if service::is_installed(&layout) {
+        let running =
+            all_daemons(&layout)?.into_iter().filter(|name| process::alive(&layout, name).is_some());
+        let running: Vec<String> = running.collect();
+        service::stop(&layout)?;
+        stopped = running.iter().filter(|name| process::gone(&layout, name)).count();
+    }
+
+    foreground::check_unclaimed(&layout)?;
+    stopped += stop_all(&layout).await?;
     args.output.line(&format!("{stopped} daemons stopped"))?;
     args.output.document(&Stopped { stopped })
 }

@@ -4,7 +4,7 @@
 //! wait until `health` is good. Every step is repeatable: what exists is kept, what runs is left alone,
 //! and what was cut off is [`Pending`].
 
-use crate::foreground::Supervisor;
+use crate::foreground::{self, Supervisor};
 use crate::layout::{DASHBOARD, Layout, NFS, S3};
 use crate::monitors;
 use crate::pending::{NewOsd, OsdFiles, Pending};
@@ -14,7 +14,7 @@ use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
 use crate::up_restore::{self, Restore, RestoreArgs};
 use crate::up_steward::{self, StewardArgs};
-use crate::{up_dashboard, up_fs, up_nfs, up_s3};
+use crate::{down, service, up_dashboard, up_fs, up_nfs, up_s3};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
 use cmdline::Output;
@@ -67,9 +67,15 @@ pub struct UpArgs {
     /// IPv4 address of this machine at which a new cluster serves others, and S3 by TLS [default: 127.0.0.1]
     #[arg(long, conflicts_with_all = ["cloud", "url"])]
     address: Option<Ipv4Addr>,
-    /// Stay, restart daemons that end, and stop them all at SIGTERM: for containers and service managers
-    #[arg(long, conflicts_with_all = ["cloud", "url"])]
+    /// Stay, restart daemons that end, rotate the logs, and stop all at SIGTERM: for containers
+    #[arg(long, conflicts_with = "url")]
     foreground: bool,
+    /// Restart the cluster under systemd, which then does that work, and starts it at each boot
+    #[arg(long, conflicts_with_all = ["foreground", "url"])]
+    service: bool,
+    /// Take --service back, and restart the cluster without systemd
+    #[arg(long, conflicts_with_all = ["foreground", "service"])]
+    no_service: bool,
     /// Return as soon as the daemons run, without waiting for HEALTH_OK
     #[arg(long)]
     no_wait: bool,
@@ -326,9 +332,19 @@ async fn add_osd(
 const PASSING: &[&str] =
     &["OSD_DOWN", "OSD_HOST_DOWN", "OSD_ROOT_DOWN", "PG_AVAILABILITY", "PG_DEGRADED", "MON_DOWN", "MGR_DOWN"];
 
+/// What is wrong with a storage that serves all the same. The other daemons start before `up` fails for it.
+type Defect = Option<String>;
+
+fn are_pgs_active(status: &serde_json::Value) -> bool {
+    let is_active = |state: &str| state.starts_with("active") && !state.contains("stale");
+    let mut states = status["pgmap"]["pgs_by_state"].as_array().into_iter().flatten();
+    states.all(|entry| entry["state_name"].as_str().is_some_and(is_active))
+}
+
 /// Waits until as many OSDs are up as run here, and nothing is wrong that waiting can heal.
-async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> anyhow::Result<()> {
-    let expected = layout.ids("osd").len();
+async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> anyhow::Result<Defect> {
+    let osds: Vec<String> = layout.ids("osd").iter().map(|id| format!("osd.{id}")).collect();
+    let expected = osds.len();
     let deadline = Instant::now() + TIMEOUT;
     let mut output = String::new();
     loop {
@@ -336,7 +352,7 @@ async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> 
             .command(serde_json::json!({ "prefix": "status", "format": "json" }), Vec::new().into())
             .await?;
         let status: serde_json::Value = serde_json::from_slice(&answer.outbl).unwrap_or_default();
-        let up = status["osdmap"]["num_up_osds"].as_u64().unwrap_or(0);
+        let up = status["osdmap"]["num_up_osds"].as_u64().unwrap_or(0) as usize;
 
         let health = status["health"]["status"].as_str().unwrap_or("?").to_owned();
         let line = format!("{up} of {expected} OSDs up, {health}");
@@ -345,28 +361,31 @@ async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> 
             output = line;
         }
 
+        let dead: Vec<&String> = osds.iter().filter(|osd| process::gone(layout, osd)).collect();
         let passing = PASSING.iter().any(|check| !status["health"]["checks"][*check].is_null());
-        if up as usize >= expected && health != "?" && !passing {
-            return Ok(());
+        if up >= expected && health != "?" && !passing && dead.is_empty() {
+            return Ok(None);
         }
 
-        for id in layout.ids("osd") {
-            let daemon = format!("osd.{id}");
-            if process::gone(layout, &daemon) {
-                bail!("{daemon} died:\n{}", process::log_tail(layout, &daemon));
-            }
-        }
-
-        if Instant::now() > deadline {
-            let checks = serde_json::to_string(&status["health"]["checks"]).unwrap_or_default();
-            bail!("after {TIMEOUT:?}: {output}: {checks}");
+        let living = expected - dead.len();
+        let serves = up > 0 && up >= living && are_pgs_active(&status);
+        let is_late = Instant::now() > deadline;
+        let is_settled = !dead.is_empty() && (serves || living == 0);
+        if is_settled || is_late {
+            let last_words = |osd: &&String| format!("{osd} died:\n{}", process::log_tail(layout, osd));
+            let defect = match dead.is_empty() {
+                true => format!("after {TIMEOUT:?}: {output}: {}", status["health"]["checks"]),
+                false => dead.iter().map(last_words).collect::<Vec<_>>().join("\n"),
+            };
+            ensure!(serves, "{defect}");
+            return Ok(Some(defect));
         }
 
         tokio::time::sleep(Duration::from_millis(15)).await;
     }
 }
 
-async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow::Result<()> {
+async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow::Result<Defect> {
     let is_new = layout.is_new()?;
     if is_new {
         create(layout, args, args.requested_osds().unwrap_or(3))?;
@@ -422,12 +441,13 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
         process::start_daemon(layout, progress, "mds", &id)?;
     }
 
-    if !args.no_wait {
-        wait_healthy(layout, progress, &mon).await?;
-        up_fs::wait_active(layout, progress, &mon).await?;
+    if args.no_wait {
+        return Ok(None);
     }
 
-    Ok(())
+    let defect = wait_healthy(layout, progress, &mon).await?;
+    up_fs::wait_active(layout, progress, &mon).await?;
+    Ok(defect)
 }
 
 /// What `--json` prints. A part that the folder lacks is null.
@@ -453,18 +473,55 @@ async fn run(mut args: UpArgs) -> anyhow::Result<()> {
         nfs::check_installed()?;
     }
     if !args.foreground {
-        return start(&args).await;
+        return start_and_return(&args).await;
     }
 
     let supervisor = Supervisor::claim(Layout::create(&args.dir)?)?;
-    start(&args).await?;
+    start(&args).await?.iter().for_each(|defect| say::aside(defect));
+    if let Err(e) = service::notify_ready() {
+        say::aside(&format!("{e:#}"));
+    }
 
     // One OSD that cannot start must not hold up the restart of other daemons.
     args.no_wait = true;
-    supervisor.run(async || start(&args).await).await
+    supervisor.run(async || start(&args).await.map(drop)).await
 }
 
-async fn start(args: &UpArgs) -> anyhow::Result<()> {
+async fn start_and_return(args: &UpArgs) -> anyhow::Result<()> {
+    if args.service {
+        let layout = Layout::create(&args.dir)?;
+        service::check(&layout)?;
+        if !service::is_installed(&layout) {
+            foreground::check_unclaimed(&layout)?;
+        }
+    }
+
+    let installed = Layout::open(&args.dir).ok().filter(service::is_installed);
+    match &installed {
+        Some(layout) if args.no_service => service::remove(layout)?,
+        // The start below finds the daemons running, or tells better than systemd why one does not.
+        Some(layout) => service::start(layout).unwrap_or_else(|e| say::aside(&format!("{e:#}"))),
+        None => {}
+    }
+
+    let defect = start(args).await?;
+    if args.service {
+        let layout = Layout::open(&args.dir)?;
+        service::install(&layout)?;
+        // Daemons in the caller's session would be killed at a shutdown, before their guests have stopped.
+        if installed.is_none() {
+            down::stop_all(&layout).await?;
+            service::start(&layout)?;
+        }
+    }
+
+    match defect {
+        Some(defect) => bail!("{defect}\nAll other daemons run, and all PGs are active."),
+        None => Ok(()),
+    }
+}
+
+async fn start(args: &UpArgs) -> anyhow::Result<Defect> {
     let progress = Progress::start();
     let mut restore = Restore::check(&args.dir, &args.restore, &args.cloud, args.output).await?;
     let layout = Layout::create(&args.dir)?;
@@ -498,8 +555,9 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
         restore.begin(&layout)?;
     }
 
+    let mut defect = None;
     if other_cluster.is_none() {
-        storage(&layout, &progress, args).await?;
+        defect = storage(&layout, &progress, args).await?;
         if let Some(restore) = &restore {
             restore.keep_storage(&layout)?;
         }
@@ -559,7 +617,7 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
             s3_endpoint: gateway,
             restore: restored,
         })?;
-        return verdict;
+        return verdict.map(|()| defect);
     }
 
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
@@ -581,7 +639,7 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
     if !args.foreground {
         say::line(&format!("  loligo down --dir {}", shell::quote(relative(&layout.dir))))?;
     }
-    verdict
+    verdict.map(|()| defect)
 }
 
 fn relative(dir: &Path) -> PathBuf {
@@ -636,6 +694,7 @@ mod tests {
             ("--restore-from /store --key-file k --ceph-conf c", "cannot be used with"),
             ("--backup 5be0a1c7", "--restore-from"),
             ("--fake-hypervisor", "--cloud"),
+            ("--service --foreground", "cannot be used with"),
             ("--osd-size 10M", "at least 256M"),
             ("--osd-size 0", "at least 256M"),
             ("--osd-size 20Q", "is no size"),

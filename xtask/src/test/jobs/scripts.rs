@@ -331,5 +331,6 @@ pub const SCENARIOS: &[(&str, u32)] = &[
     ("tutorial", 240),
     ("unattended", 400),
     ("up_cloud", 200),
+    ("up_service", 100),
     ("vlans", 900),
 ];
