@@ -37,8 +37,11 @@ class FilterLab(Lab):
         super().__init__(folder)
         self.add_host(1, "--bridge", "public:br-ext", "--bridge", "lost:br-lost", "--nat-bridge", "br-ext:203.0.113.0/24")
         self.add_host(2)
-        sh("h1", """ip link add br-ext address 02:00:00:00:00:01 up type bridge
-            ip address add 203.0.113.1/24 dev br-ext; echo 1 >/proc/sys/net/ipv4/ip_forward""")
+        sh(
+            "h1",
+            """ip link add br-ext address 02:00:00:00:00:01 up type bridge
+            ip address add 203.0.113.1/24 dev br-ext; echo 1 >/proc/sys/net/ipv4/ip_forward""",
+        )
 
         self.searches = folder / "searches"
         (folder / "nft").write_text(SPOILING_NFT.format(searches=self.searches, nft=shutil.which("nft")))
@@ -324,6 +327,10 @@ def test_ports_and_routers_fail_alone_say_why_and_recover(lab):
     without_bridge = lab.subnet("10.1.0.0/24", lab.flat_network("lost"))["network_id"]
     lost = lab.port("lost", "ERROR", network=without_bridge)
     assert "br-lost" in lost["status_reason"]
+
+    checks = lab.cloud.ok("GET", "/compute/operator/health")["checks"]
+    failed = [check["message"].split(":")[0] for check in checks if check["code"] == "CLOUD_NETWORK_FAILED"]
+    assert failed == ["h1 (compute host) has failed ports in private networks", "lost@h1 (physical network) has failed ports"]
 
     behind = lab.subnet("10.2.0.0/24")
     broken = lab.router("broken", lab.public, behind)

@@ -433,7 +433,7 @@ pub fn groups(state: &State, s: &Server) -> Vec<String> {
 
 /// The physical networks that a host needs for these cards.
 pub fn wires_of(state: &State, nics: &[Nic]) -> BTreeSet<String> {
-    network::vlan_wires(state, nics.iter().map(|nic| network::NetworkRequest::Port(nic.port.clone())))
+    network::physical_networks(state, nics.iter().map(|nic| network::NetworkRequest::Port(nic.port.clone())))
 }
 
 /// The same for the cards that a new server asks for.
@@ -447,7 +447,7 @@ pub fn wires_for(state: &State, project: &str, nets: &Networks) -> BTreeSet<Stri
         Networks::These(all) => all.iter().filter_map(one).collect(),
         Networks::Auto => network::networks_of(state, project).into_iter().map(new).collect(),
     };
-    network::vlan_wires(state, requested)
+    network::physical_networks(state, requested)
 }
 
 /// A server's first floating address, and the names of its security groups.

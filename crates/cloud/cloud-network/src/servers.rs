@@ -256,8 +256,14 @@ pub fn unplug_all(state: &mut State, now: Utime, server: &str) {
     ports.iter().for_each(|p| unplug(state, now, p));
 }
 
-/// The physical networks that a host needs for the VLANs of these interfaces and their subports.
-pub fn vlan_wires(state: &State, interfaces: impl IntoIterator<Item = NetworkRequest>) -> BTreeSet<String> {
+/// The physical networks that a host needs for these interfaces and their subports.
+///
+/// A flat network counts only if some host has it. Otherwise all hosts are alike, and the server's port
+/// recovers when its host gets the bridge.
+pub fn physical_networks(
+    state: &State,
+    interfaces: impl IntoIterator<Item = NetworkRequest>,
+) -> BTreeSet<String> {
     let all = &state.network;
     let networks = interfaces.into_iter().flat_map(|requested| match requested {
         NetworkRequest::Network(id, _) => vec![id],
@@ -266,7 +272,11 @@ pub fn vlan_wires(state: &State, interfaces: impl IntoIterator<Item = NetworkReq
         }
     });
     let wires = networks.filter_map(|id| all.networks.get(&id)).map(|n| &n.wire);
-    wires.filter(|wire| matches!(wire, Wire::Vlan(..))).filter_map(Wire::physical).cloned().collect()
+    let is_needed = |wire: &&Wire| match wire {
+        Wire::Flat(name) => all.hosts.iter().any(|host| host.bridges.contains_key(name)),
+        _ => true,
+    };
+    wires.filter(is_needed).filter_map(Wire::physical).cloned().collect()
 }
 
 /// A server's interfaces, in the order in which they were made.

@@ -35,7 +35,7 @@ pub struct RequestSpec {
     pub group: Option<(String, u32, Vec<String>)>,
     /// Specs that an aggregate of the host must have (`aggregate_instance_extra_specs:ssd`).
     pub specs: Vec<(String, String)>,
-    /// The physical networks of its VLANs.
+    /// The physical networks that its interfaces need.
     pub wires: BTreeSet<String>,
     /// It comes by a live migration, with this processor.
     pub live: Option<GuestCpu>,

@@ -21,22 +21,25 @@ use types::Utime;
 /// A balancer's certificate is a warning from so long before its end. ACME's clients renew at 30 days.
 const CERTIFICATE_WARNING_SECONDS: i64 = 21 * 86_400;
 
-/// One line for each host and physical network with failed ports, as when the host lacks the bridge. Ports in
-/// other networks are their owners' concern.
-fn physical_network_checks(state: &State) -> Vec<HealthCheck> {
+/// One line for each host and physical network with failed ports, as when the host lacks the bridge. A host's
+/// private networks share one line.
+fn network_checks(state: &State) -> Vec<HealthCheck> {
     let all = &state.network;
     let mut reasons = BTreeMap::new();
     for fault in all.faults.iter() {
         let port = all.ports.get(&fault.id).filter(|port| port.host == fault.host);
         let network = port.and_then(|port| all.networks.get(&port.network));
-        if let Some(physical) = network.and_then(|network| network.wire.physical()) {
-            reasons.entry((physical, &fault.host)).or_insert(&fault.reason);
+        if let Some(network) = network {
+            reasons.entry((network.wire.physical(), &fault.host)).or_insert(&fault.reason);
         }
     }
 
     let checks = reasons.into_iter().map(|((physical, host), reason)| HealthCheck {
         code: "CLOUD_NETWORK_FAILED".into(),
-        message: format!("{physical}@{host} (physical network) has failed ports: {reason}"),
+        message: match physical {
+            Some(physical) => format!("{physical}@{host} (physical network) has failed ports: {reason}"),
+            None => format!("{host} (compute host) has failed ports in private networks: {reason}"),
+        },
     });
     checks.collect()
 }
@@ -138,7 +141,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
             .chain(refused)
             .chain(routers)
             .chain(crashes::health_checks(state, ctx.now.into()))
-            .chain(physical_network_checks(state))
+            .chain(network_checks(state))
             .chain(names)
             .chain(directories)
             .chain(certificate_checks(ctx, state))

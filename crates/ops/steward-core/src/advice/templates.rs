@@ -176,8 +176,8 @@ pub fn for_check(code: &str) -> &'static str {
              `journalctl --lines 50 --unit loligo-agent`."
         }
         "CLOUD_NETWORK_FAILED" => {
-            "The servers of those ports are cut off. Check that the host has the device that its `bridges` name \
-             for this network. The host tries again every 15 s."
+            "The servers of those ports are cut off. For a physical network, check that the host has the device \
+             that its `bridges` name. For private networks, check its `tunnel_address`. The host tries again every 15 s."
         }
         "CLOUD_CERTIFICATE_EXPIRING" | "CLOUD_CERTIFICATE_EXPIRED" => {
             "Its project must store a new one, and give it to the listener or pool: `openstack loadbalancer \
