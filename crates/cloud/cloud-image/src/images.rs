@@ -3,38 +3,43 @@
 use crate::limits::{self, Resource};
 use crate::visibility::{find, is_owner, membership, view};
 use crate::{filters, imports, patch, policy as rule};
+use cloud_api::image::versions::{ImageVersion, ImageVersions};
 use cloud_api::image::{self as api, Images};
 use cloud_api::object::Object;
-use cloud_api::{Created, NoContent, Success};
+use cloud_api::{Created, Link, NoContent, Relation, Response, Success};
 use cloud_state::image::{Image, ImagesBy, MemberStatus, PREFIX, Status, Visibility, Writer};
 use cloud_state::rights::Rule;
 use cloud_state::volume::status as volume_status;
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange, Work, WorkResult, list};
 use http_core::{Answer, Cut, Fault, Fields, Paging};
-use serde_json::{Map, Value, json};
+use serde_json::Map;
 use std::collections::BTreeSet;
 
 /// Images of one page.
 const PAGE: usize = 25;
 const PAGE_MAX: usize = 1000;
 
-fn versions_json(ctx: &Ctx<'_>) -> Value {
-    let version = |(n, id): (usize, &&str)| {
-        let links = json!([{"rel": "self", "href": format!("{}/v2/", ctx.root)}]);
-        json!({"id": id, "status": if n == 0 { "CURRENT" } else { "SUPPORTED" }, "links": links})
+/// The newest comes first.
+const VERSIONS: [&str; 10] =
+    ["v2.15", "v2.9", "v2.7", "v2.6", "v2.5", "v2.4", "v2.3", "v2.2", "v2.1", "v2.0"];
+
+fn all_versions(ctx: &Ctx<'_>) -> ImageVersions {
+    let version = |id: &str| ImageVersion {
+        id: id.to_owned(),
+        status: if id == VERSIONS[0] { "CURRENT" } else { "SUPPORTED" }.to_owned(),
+        links: vec![Link { rel: Relation::Itself, href: format!("{}/v2/", ctx.root) }],
     };
-    let all = ["v2.15", "v2.9", "v2.7", "v2.6", "v2.5", "v2.4", "v2.3", "v2.2", "v2.1", "v2.0"];
-    json!({"versions": all.iter().enumerate().map(version).collect::<Vec<_>>()})
+    ImageVersions { versions: VERSIONS.map(version).into() }
 }
 
 /// `GET /`, and every path that leads nowhere.
-pub fn versions(ctx: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::json(300, &versions_json(ctx)))
+pub fn versions(ctx: &Ctx<'_>, _: &State) -> Result<Response<300, ImageVersions>, Halt> {
+    Ok(Response::new(all_versions(ctx)))
 }
 
 /// `GET /versions`.
-pub fn listed_versions(ctx: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::json(200, &versions_json(ctx)))
+pub fn listed_versions(ctx: &Ctx<'_>, _: &State) -> Result<Success<ImageVersions>, Halt> {
+    Ok(Success::new(all_versions(ctx)))
 }
 
 /// `GET /v2`.

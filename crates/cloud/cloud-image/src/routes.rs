@@ -6,7 +6,7 @@ use cloud_api::Invalid;
 use cloud_route::{route, under};
 use cloud_state::service::May::{self, Everybody};
 use cloud_state::service::{Absent, Entry, change, read};
-use http_core::Method::{Delete, Post, Put};
+use http_core::Method::Put;
 use http_core::{Fault, Route};
 
 const READ_METADEFS: May = under(rule::GET_METADEFS);
@@ -31,8 +31,8 @@ pub const ABSENT: &[Absent] = &[
 /// The first route that fits is taken. A handler that changes an image names its own rule, once it has found
 /// the image.
 pub const ROUTES: &[Route<Entry>] = &[
-    read("/", Everybody, images::versions),
-    read("/versions", Everybody, images::listed_versions),
+    route!(Get, "/", Everybody, images::versions),
+    route!(Get, "/versions", Everybody, images::listed_versions),
     read("/v2", under(rule::GET_VERSIONS), images::root),
     route!(Get, "/v2/images", rule::GET_IMAGES, images::list),
     route!(Post, "/v2/images", rule::ADD_IMAGE, images::create),
@@ -50,16 +50,16 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Post, "/v2/images/{image_id}/actions/reactivate", rule::GET_IMAGE, images::reactivate),
     route!(Put, "/v2/images/{image_id}/tags/{tag}", rule::GET_IMAGE, patch::add_tag),
     route!(Delete, "/v2/images/{image_id}/tags/{tag}", rule::GET_IMAGE, patch::remove_tag),
-    read("/v2/images/{image_id}/members", under(rule::GET_MEMBERS), members::list),
-    change(Post, "/v2/images/{image_id}/members", under(rule::GET_IMAGE), members::add),
-    read("/v2/images/{image_id}/members/{member_id}", under(rule::GET_MEMBERS), members::show),
-    change(Put, "/v2/images/{image_id}/members/{member_id}", under(rule::GET_IMAGE), members::answer),
-    change(Delete, "/v2/images/{image_id}/members/{member_id}", under(rule::GET_IMAGE), members::remove),
+    route!(Get, "/v2/images/{image_id}/members", rule::GET_MEMBERS, members::list),
+    route!(Post, "/v2/images/{image_id}/members", rule::GET_IMAGE, members::add),
+    route!(Get, "/v2/images/{image_id}/members/{member_id}", rule::GET_MEMBERS, members::show),
+    route!(Put, "/v2/images/{image_id}/members/{member_id}", rule::GET_IMAGE, members::answer),
+    route!(Delete, "/v2/images/{image_id}/members/{member_id}", rule::GET_IMAGE, members::remove),
     route!(Get, "/v2/info/import", rule::GET_VERSIONS, imports::info),
     read("/v2/info/stores", under(rule::GET_VERSIONS), data::stores),
     read("/v2/info/stores/detail", under(rule::GET_VERSIONS), data::stores),
     route!(Get, "/v2/info/usage", rule::GET_VERSIONS, limits::show),
-    read("/v2/schemas/{name}", under(rule::GET_SCHEMA), schemas::show),
+    route!(Get, "/v2/schemas/{name}", rule::GET_SCHEMA, schemas::show),
     route!(Get, "/v2/schemas/metadefs/{name}", rule::GET_SCHEMA, schemas::of_metadefs),
     route!(Get, "/v2/metadefs/resource_types", READ_METADEFS, associations::resource_types),
     route!(Get, "/v2/metadefs/namespaces", READ_METADEFS, namespaces::list),
@@ -100,5 +100,5 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Put, "/v2/metadefs/namespaces/{namespace}/tags/{name}", EDIT_METADEFS, tags::update),
     route!(Delete, "/v2/metadefs/namespaces/{namespace}/tags/{name}", EDIT_METADEFS, tags::delete),
     // (Whatever else somebody looks for, Glance tells where its API begins.)
-    read("/{anything}", Everybody, images::versions),
+    route!(Get, "/{anything}", Everybody, images::versions),
 ];

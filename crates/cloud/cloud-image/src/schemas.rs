@@ -6,8 +6,8 @@ use cloud_api::image::metadefs::{
     AssociationRequest, NamespaceRequest, ObjectRequest, PropertyRequest, TagRequest,
 };
 use cloud_api::{Success, Wire};
-use cloud_state::{Ctx, Halt, Reply, State};
-use http_core::{Answer, Fault};
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
 use serde_json::{Map, Value, json};
 
 const UUID: &str = "^([0-9a-fA-F]){8}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){12}$";
@@ -133,7 +133,7 @@ fn member() -> Value {
 }
 
 /// `GET /v2/schemas/{name}`.
-pub fn show(ctx: &Ctx<'_>, _: &State) -> Reply {
+pub fn show(ctx: &Ctx<'_>, _: &State) -> Result<Success<Value>, Halt> {
     let text = json!({"type": "string"});
     let body = match ctx.param("name") {
         "image" => image(),
@@ -154,7 +154,7 @@ pub fn show(ctx: &Ctx<'_>, _: &State) -> Reply {
         }),
         _ => return Err(Fault::not_found("The resource could not be found.").into()),
     };
-    Ok(Answer::json(200, &body))
+    Ok(Success::new(body))
 }
 
 fn named(name: &str, mut schema: Value) -> Value {

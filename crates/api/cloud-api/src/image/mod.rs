@@ -2,6 +2,8 @@
 
 mod images;
 pub mod imports;
+pub mod members;
 pub mod metadefs;
+pub mod versions;
 
 pub use images::{Image, Images, NewImage};

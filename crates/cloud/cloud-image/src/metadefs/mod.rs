@@ -63,13 +63,13 @@ fn check_unprotected(namespace: &Namespace) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Deletes something in the namespace that the path names.
+/// Deletes something in the namespace that the path names. What is missing gets 404, also in a protected one.
 fn delete_in<T>(
     ctx: &Ctx<'_>,
     state: &mut State,
     delete: impl FnOnce(&mut Namespace) -> Result<T, Fault>,
 ) -> Result<NoContent, Halt> {
-    edit(ctx, state, |namespace| check_unprotected(namespace).and_then(|()| delete(namespace)))?;
+    edit(ctx, state, |namespace| delete(namespace).and_then(|_| check_unprotected(namespace)))?;
     Ok(NoContent::EMPTY)
 }
 

@@ -8,7 +8,7 @@ use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
 /// Where the paths of images begin on the port that all services share.
@@ -305,14 +305,6 @@ owned! {
 impl Member {
     pub fn key_of(image: &str, project: &str) -> String {
         format!("{image}/{project}")
-    }
-
-    pub fn json(&self) -> Value {
-        json!({
-            "member_id": self.project, "image_id": self.image, "status": self.status,
-            "created_at": self.created.seconds(), "updated_at": self.updated.seconds(),
-            "schema": "/v2/schemas/member",
-        })
     }
 }
 
