@@ -1,40 +1,52 @@
 //! The service itself: versions, zones, extensions.
 
 use crate::policy as rule;
-use cloud_api::Success;
-use cloud_api::volume::services::{ResourceFilterList, ResourceFilters, VolumeExtension, VolumeExtensions};
+use cloud_api::volume::services::{
+    MediaType, ResourceFilterList, ResourceFilters, VersionLink, VolumeExtension, VolumeExtensions,
+    VolumeVersion, VolumeVersions,
+};
 use cloud_api::volume::volumes::ClusterList;
 use cloud_api::volume::volumes::{Zone, ZoneState, Zones};
-use cloud_state::{Ctx, Halt, Reply, State};
-use http_core::Answer;
-use serde_json::{Value, json};
+use cloud_api::{Response, Success};
+use cloud_route::Either;
+use cloud_state::{Ctx, Halt, State};
 use std::collections::BTreeMap;
 
-fn versions_json(ctx: &Ctx<'_>) -> Value {
-    let kinds =
-        json!([{"base": "application/json", "type": "application/vnd.openstack.volume+json;version=3"}]);
-    json!({"versions": [{
-        "id": "v3.0", "status": "CURRENT", "version": "3.70", "min_version": "3.0",
-        "updated": "2022-08-31T00:00:00Z",
-        "links": [
-            {"rel": "describedby", "type": "text/html", "href": "https://docs.openstack.org/"},
-            {"rel": "self", "href": format!("{}/v3/", ctx.root)},
-        ],
-        "media-types": kinds,
-    }]})
+fn all_versions(ctx: &Ctx<'_>) -> VolumeVersions {
+    let manual = VersionLink {
+        rel: "describedby".into(),
+        media_type: Some("text/html".into()),
+        href: "https://docs.openstack.org/".into(),
+    };
+    let itself = VersionLink { rel: "self".into(), media_type: None, href: format!("{}/v3/", ctx.root) };
+    let json = MediaType {
+        base: "application/json".into(),
+        media_type: "application/vnd.openstack.volume+json;version=3".into(),
+    };
+
+    let version = VolumeVersion {
+        id: "v3.0".into(),
+        status: "CURRENT".into(),
+        version: "3.70".into(),
+        min_version: "3.0".into(),
+        updated: "2022-08-31T00:00:00Z".into(),
+        links: vec![manual, itself],
+        media_types: vec![json],
+    };
+    VolumeVersions { versions: vec![version] }
 }
 
 /// `GET /`.
-pub fn versions(ctx: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::json(300, &versions_json(ctx)))
+pub fn versions(ctx: &Ctx<'_>, _: &State) -> Result<Response<300, VolumeVersions>, Halt> {
+    Ok(Response::new(all_versions(ctx)))
 }
 
 /// `GET /v3/`.
-pub fn version(ctx: &Ctx<'_>, _: &State) -> Reply {
+pub fn version(ctx: &Ctx<'_>, _: &State) -> Result<Either<Success<VolumeVersions>, Response<302, ()>>, Halt> {
     if !ctx.request.path.ends_with('/') {
-        return Ok(Answer::empty(302).with("location", format!("{}/v3/", ctx.root)));
+        return Ok(Either::Right(Response::EMPTY.at(format!("{}/v3/", ctx.root))));
     }
-    Ok(Answer::json(200, &versions_json(ctx)))
+    Ok(Either::Left(Success::new(all_versions(ctx))))
 }
 
 /// `GET /v3/{project_id}/os-availability-zone`.

@@ -1,22 +1,72 @@
 //! `POST /v3/{project_id}/volumes/{volume_id}/action`: the body's one key says what to do.
 
-use crate::attachments::{check_free, check_kept, complete, connection, end, is_service, named_server};
-use crate::common::{checked, flag, invalid, lost, number, refusal, whole};
+use crate::common::{invalid, lost, refusal, required, whole};
 use crate::quotas::{check, check_size};
 use crate::{
-    encryption, exports, find, manage, move_status, policy as rule, reimage, reset, retype, volumes, writers,
+    connections, find, manage, move_status, policy as rule, reimage, reset, retype, upload, volumes, writers,
 };
-use cloud_image as image;
+use cloud_api::volume::actions::{
+    Extend, NoArguments, Revert, SetBootable, SetImageMetadata, SetReadOnly, UnsetImageMetadata,
+};
+use cloud_api::volume::metadata::MetadataResponse;
+use cloud_api::{Accepted, Json, Minor, Success};
 use cloud_route::Act;
 use cloud_state::holders::Action;
 use cloud_state::rights::Rule;
-use cloud_state::volume::status::settle;
-use cloud_state::volume::{
-    Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, SnapshotsBy, Status, Task, Volume,
-};
-use cloud_state::{Ctx, Owned, Reply, State, ToChange};
-use http_core::{Answer, Fault, Fields};
-use serde_json::{Map, Value, json};
+use cloud_state::service::Signature;
+use cloud_state::volume::{CopyStatus, SnapshotsBy, Status, Task, Volume};
+use cloud_state::{Ctx, Halt, Reply, State, ToChange};
+use http_core::Fault;
+
+struct VolumeAction {
+    name: &'static str,
+    rule: Rule,
+    /// The first microversion that has it.
+    since: Minor,
+    run: fn(&Ctx<'_>, &mut State, Volume, Json) -> Reply,
+    signature: fn(Minor) -> Signature,
+}
+
+macro_rules! action {
+    ($name:literal, $rule:ident, $handler:path) => {
+        action!($name, $rule, $handler, since 0)
+    };
+    ($name:literal, $rule:ident, $handler:path, since $since:literal) => {
+        VolumeAction {
+            name: $name,
+            rule: rule::$rule,
+            since: $since,
+            run: |ctx, state, v, arguments| Act($handler).run(ctx, state, v, ($name, arguments), refusal),
+            signature: |minor| Act($handler).signature($name, minor),
+        }
+    };
+}
+
+const ACTIONS: &[VolumeAction] = &[
+    action!("os-extend", VOLUME_EXTEND, extend),
+    action!("os-reserve", VOLUME_ACTIONS_RESERVE, connections::reserve),
+    action!("os-unreserve", VOLUME_ACTIONS_UNRESERVE, connections::unreserve),
+    action!("os-begin_detaching", VOLUME_ACTIONS_BEGIN_DETACHING, connections::begin_detaching),
+    action!("os-roll_detaching", VOLUME_ACTIONS_ROLL_DETACHING, connections::roll_detaching),
+    action!("os-attach", VOLUME_ACTIONS_ATTACH, connections::attach),
+    action!("os-detach", VOLUME_ACTIONS_DETACH, connections::detach),
+    action!("os-initialize_connection", VOLUME_ACTIONS_INITIALIZE_CONNECTION, connections::initialize),
+    action!("os-terminate_connection", VOLUME_ACTIONS_TERMINATE_CONNECTION, connections::terminate),
+    action!("os-set_bootable", VOLUME_UPDATE, set_bootable),
+    action!("os-update_readonly_flag", VOLUME_UPDATE_READONLY_FLAG, set_read_only),
+    action!("os-set_image_metadata", VOLUME_IMAGE_METADATA_SET, set_image_metadata),
+    action!("os-unset_image_metadata", VOLUME_IMAGE_METADATA_REMOVE, unset_image_metadata),
+    action!("os-show_image_metadata", VOLUME_IMAGE_METADATA_SHOW, show_image_metadata),
+    action!("os-retype", VOLUME_RETYPE, retype::retype),
+    action!("os-volume_upload_image", VOLUME_ACTIONS_UPLOAD_IMAGE, upload::action),
+    action!("revert", VOLUME_REVERT_TO_SNAPSHOT, revert, since 40),
+    action!("os-reimage", VOLUME_REIMAGE, reimage::action, since 68),
+    action!("os-force_detach", VOLUME_ADMIN_ACTIONS_FORCE_DETACH, connections::force_detach),
+    action!("os-force_delete", VOLUME_ADMIN_ACTIONS_FORCE_DELETE, force_delete),
+    action!("os-reset_status", VOLUME_ADMIN_ACTIONS_RESET_STATUS, reset::reset_status),
+    action!("os-migrate_volume", VOLUME_ADMIN_ACTIONS_MIGRATE_VOLUME, retype::migrate),
+    action!("os-unmanage", VOLUME_UNMANAGE, manage::unmanage_volume),
+];
 
 /// The actions that a volume takes while it moves to another pool.
 const WHILE_MOVING: [&str; 6] = [
@@ -28,139 +78,46 @@ const WHILE_MOVING: [&str; 6] = [
     "os-force_delete",
 ];
 
-fn rule_of(action: &str) -> Option<Rule> {
-    Some(match action {
-        "os-extend" => rule::VOLUME_EXTEND,
-        "os-reserve" => rule::VOLUME_ACTIONS_RESERVE,
-        "os-unreserve" => rule::VOLUME_ACTIONS_UNRESERVE,
-        "os-begin_detaching" => rule::VOLUME_ACTIONS_BEGIN_DETACHING,
-        "os-roll_detaching" => rule::VOLUME_ACTIONS_ROLL_DETACHING,
-        "os-attach" => rule::VOLUME_ACTIONS_ATTACH,
-        "os-detach" => rule::VOLUME_ACTIONS_DETACH,
-        "os-initialize_connection" => rule::VOLUME_ACTIONS_INITIALIZE_CONNECTION,
-        "os-terminate_connection" => rule::VOLUME_ACTIONS_TERMINATE_CONNECTION,
-        "os-set_bootable" => rule::VOLUME_UPDATE,
-        "os-update_readonly_flag" => rule::VOLUME_UPDATE_READONLY_FLAG,
-        "os-set_image_metadata" => rule::VOLUME_IMAGE_METADATA_SET,
-        "os-unset_image_metadata" => rule::VOLUME_IMAGE_METADATA_REMOVE,
-        "os-show_image_metadata" => rule::VOLUME_IMAGE_METADATA_SHOW,
-        "os-retype" => rule::VOLUME_RETYPE,
-        "os-volume_upload_image" => rule::VOLUME_ACTIONS_UPLOAD_IMAGE,
-        "revert" => rule::VOLUME_REVERT_TO_SNAPSHOT,
-        "os-reimage" => rule::VOLUME_REIMAGE,
-        "os-force_detach" => rule::VOLUME_ADMIN_ACTIONS_FORCE_DETACH,
-        "os-force_delete" => rule::VOLUME_ADMIN_ACTIONS_FORCE_DELETE,
-        "os-reset_status" => rule::VOLUME_ADMIN_ACTIONS_RESET_STATUS,
-        "os-migrate_volume" | "os-migrate_volume_completion" => rule::VOLUME_ADMIN_ACTIONS_MIGRATE_VOLUME,
-        "os-unmanage" => rule::VOLUME_UNMANAGE,
-        _ => return None,
-    })
+fn offered(minor: Minor) -> impl Iterator<Item = &'static VolumeAction> {
+    ACTIONS.iter().filter(move |action| minor >= action.since)
 }
 
-fn no_such_action(name: &str) -> Fault {
-    Fault::bad_request(format!("There is no such action: {name:.50}"))
+/// Those of [`action`].
+pub fn signatures(minor: Minor) -> Vec<Signature> {
+    offered(minor).map(|action| (action.signature)(minor)).collect()
 }
 
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let v = find::volume(ctx, state, ctx.param("volume_id"))?;
-    let all = whole(ctx)?;
-    let Some((name, value)) = all.iter().next().filter(|_| all.len() == 1) else {
+    let mut body = whole(ctx)?.into_iter();
+    let (Some((name, arguments)), None) = (body.next(), body.next()) else {
         return Err(Fault::bad_request("The body must name one action").into());
     };
 
-    let v = v.to_change(ctx, rule_of(name).ok_or_else(|| no_such_action(name))?)?;
-    let none = Map::new();
-    let f = Fields(value.as_object().unwrap_or(&none));
-
-    // (These would change or hide an attachment that the compute service has.)
-    let touches_bonds = match name.as_str() {
-        "os-unreserve" | "os-begin_detaching" | "os-roll_detaching" | "os-terminate_connection" => true,
-        "os-attach" => v.status == Status::Attaching && !v.multiattach,
-        _ => false,
+    if name == "os-migrate_volume_completion" {
+        rule::VOLUME_ADMIN_ACTIONS_MIGRATE_VOLUME.check(ctx)?;
+        return Err(Fault::absent("this action of volumes").into());
+    }
+    let Some(action) = offered(ctx.minor()).find(|action| action.name == name) else {
+        return Err(Fault::bad_request(format!("There is no such action: {name:.50}")).into());
     };
 
-    if touches_bonds {
-        state
-            .volume
-            .attachments
-            .by(AttachmentsBy::Volume(&v.id))
-            .try_for_each(|a| check_kept(ctx, state, a))?;
-    }
-
-    if !WHILE_MOVING.contains(&name.as_str()) {
+    let v = v.to_change(ctx, action.rule)?;
+    if !WHILE_MOVING.contains(&action.name) {
         move_status::check_idle(state, &v.id)?;
     }
-
-    match name.as_str() {
-        "os-extend" => extend(ctx, state, v, f),
-        "os-reserve" => {
-            if v.status != Status::Available && !(v.multiattach && v.status == Status::InUse) {
-                let message = format!(
-                    "Invalid volume: Volume status must be available to reserve, but the status is {}.",
-                    v.status.word()
-                );
-                return Err(Fault::bad_request(message).into());
-            }
-            writers::check_settled(&v)?;
-            status(ctx, state, v, Status::Attaching)
-        }
-        "os-unreserve" => {
-            let is_reserved = v.status == Status::Attaching;
-            done(ctx, state, Volume { status: if is_reserved { Status::Available } else { v.status }, ..v })
-        }
-        "os-begin_detaching" => {
-            change_bonds(ctx, state, &v, AttachmentStatus::Attached, AttachmentStatus::Detaching)
-        }
-        "os-roll_detaching" => {
-            change_bonds(ctx, state, &v, AttachmentStatus::Detaching, AttachmentStatus::Attached)
-        }
-        "os-attach" => attach(ctx, state, v, f),
-        "os-detach" => detach(ctx, state, v, f),
-        "os-force_detach" => {
-            terminate_connection(state, &v, f)?;
-            detach(ctx, state, v, f)
-        }
-        "os-initialize_connection" => initialize_connection(ctx, state, &v, f),
-        "os-terminate_connection" => terminate_connection(state, &v, f),
-        "os-set_bootable" => {
-            let bootable = flag(f, "bootable")?.ok_or_else(|| invalid("'bootable' is missing"))?;
-            done(ctx, state, Volume { bootable, ..v }).map(|_| Answer::empty(200))
-        }
-        "os-update_readonly_flag" => {
-            let read_only = flag(f, "readonly")?.ok_or_else(|| invalid("'readonly' is missing"))?;
-            need_status(&v, &[Status::Available], "update readonly flag")?;
-            let mut v = v;
-            v.own_metadata.insert("readonly".into(), if read_only { "True" } else { "False" }.into());
-            done(ctx, state, v)
-        }
-        "os-set_image_metadata" | "os-unset_image_metadata" | "os-show_image_metadata" => {
-            image_metadata(ctx, state, v, name, f)
-        }
-        "os-reset_status" => reset::reset_status(ctx, state, v, f),
-        "os-force_delete" => {
-            volumes::begin_delete(ctx.now.into(), state, v, false, true)?;
-            Ok(Answer::empty(202))
-        }
-        "os-retype" => retype::retype(ctx, state, v, f),
-        "os-volume_upload_image" => upload(ctx, state, v, f),
-        "revert" if ctx.is_from(40) => revert(ctx, state, v, f),
-        "os-migrate_volume" => retype::migrate(ctx, state, v, f),
-        "os-unmanage" => manage::unmanage_volume(state, v),
-        "os-reimage" if ctx.is_from(68) => {
-            Act(reimage::action).run(ctx, state, v, (name, value.clone()), refusal)
-        }
-        "os-migrate_volume_completion" => Err(Fault::absent("this action of volumes").into()),
-        _ => Err(no_such_action(name).into()),
-    }
+    (action.run)(ctx, state, v, arguments)
 }
 
-fn done(ctx: &Ctx<'_>, state: &mut State, v: Volume) -> Reply {
+/// Stores a volume that an action has changed.
+pub fn save(ctx: &Ctx<'_>, state: &mut State, v: Volume) {
     state.volume.save(Volume { updated: Some(ctx.now.into()), ..v });
-    Ok(Answer::empty(202))
 }
 
-fn status(ctx: &Ctx<'_>, state: &mut State, v: Volume, status: Status) -> Reply {
-    done(ctx, state, Volume { status, ..v })
+/// Gives a volume a task, and the status that it has meanwhile.
+fn begin(ctx: &Ctx<'_>, state: &mut State, v: Volume, status: Status, task: Task) -> Accepted {
+    save(ctx, state, Volume { status, task: Some(task), since: ctx.now.into(), why: None, ..v });
+    Accepted::EMPTY
 }
 
 fn need_status(v: &Volume, allowed: &[Status], what: &str) -> Result<(), Fault> {
@@ -177,9 +134,9 @@ fn need_status(v: &Volume, allowed: &[Status], what: &str) -> Result<(), Fault> 
     )))
 }
 
-fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
+fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, body: Extend) -> Result<Accepted, Halt> {
     let message = || Fault::bad_request("Invalid input for field/attribute new_size. It is no number.");
-    let size = number(f, "new_size")?.ok_or_else(message)?;
+    let size = body.new_size_gib?.ok_or_else(message)?;
 
     // (A server notices its disk's growth from 3.42 on.)
     let allowed: &[Status] =
@@ -197,256 +154,11 @@ fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
 
     check_size(state, &v.project, size)?;
     check(state, &v.project, &v.volume_type_id, &[("gigabytes", size - v.size)])?;
-    let status = Status::Extending;
-    let since = ctx.now.into();
-    done(ctx, state, Volume { status, task: Some(Task::Extend(size)), since, why: None, ..v })
+    Ok(begin(ctx, state, v, Status::Extending, Task::Extend(size)))
 }
 
-/// All bonds of the volume in one state get into another one.
-fn change_bonds(
-    ctx: &Ctx<'_>,
-    state: &mut State,
-    v: &Volume,
-    from: AttachmentStatus,
-    to: AttachmentStatus,
-) -> Reply {
-    let all = &mut state.volume;
-    let bonds: Vec<Attachment> = all
-        .attachments
-        .by(AttachmentsBy::Volume(&v.id))
-        .filter(|a| a.status == from)
-        .map(Owned::for_cloud)
-        .collect();
-    if bonds.is_empty() && from == AttachmentStatus::Attached {
-        let message = format!(
-            "Invalid volume: Unable to detach volume. Volume status must be 'in-use', but it is {}.",
-            v.status.word()
-        );
-        return Err(Fault::bad_request(message).into());
-    }
-
-    // (A volume that several servers have stays in use while one of them gives it up.)
-    if v.multiattach && bonds.len() > 1 {
-        return Ok(Answer::empty(202));
-    }
-
-    bonds.into_iter().for_each(|a| all.attachments.put(Attachment { status: to, ..a }));
-    settle(all, ctx.now.into(), &v.id);
-    Ok(Answer::empty(202))
-}
-
-fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
-    Attachment {
-        id,
-        volume: v.id.clone(),
-        project: v.project.clone(),
-        server: None,
-        host: None,
-        device: None,
-        status: AttachmentStatus::Attaching,
-        mode: None,
-        attached: None,
-        is_kept: false,
-        created: ctx.now.into(),
-    }
-}
-
-fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
-    encryption::check_connectable(v)?;
-    writers::check_not_overwritten(state, v)?;
-
-    let mut grant = String::new();
-    if exports::is_chosen(&state.volume, v) {
-        let mut attachments = state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
-        attachments.try_for_each(|a| check_kept(ctx, state, a))?;
-        drop(attachments);
-        grant = exports::connect_bare(ctx, &mut state.volume, v, f.need_object("connector")?)?;
-        exports::wait(&state.volume, &v.id)?;
-    }
-
-    let unstored = bond(ctx, v, String::new());
-    let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next().unwrap_or(&unstored);
-    let mut data = connection(ctx, state, v, a, &grant)?;
-    let kind = data.as_object_mut().and_then(|d| d.shift_remove("driver_volume_type"));
-    Ok(Answer::json(200, &json!({"connection_info": {"driver_volume_type": kind, "data": data}})))
-}
-
-/// Without a connector it ends the connections of all.
-fn terminate_connection(state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
-    if state.volume.exports.get(&v.id).is_some() {
-        match f.object("connector")?.filter(|connector| !connector.0.is_empty()) {
-            Some(connector) => exports::revoke(&mut state.volume, &v.id, &exports::connector_key(connector)?),
-            None => exports::revoke_connectors(&mut state.volume, &v.id),
-        }
-        exports::wait(&state.volume, &v.id)?;
-    }
-
-    Ok(Answer::empty(202))
-}
-
-fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
-    if v.status != Status::Attaching {
-        check_free(state, &v)?;
-    }
-
-    let text = |name: &str| Ok::<_, Fault>(f.text(name, 0..=255)?.map(str::to_owned));
-    let mut a = bond(ctx, &v, ctx.new_uuid());
-    a.server = named_server(ctx, state, f.text("instance_uuid", 0..=255)?)?;
-    (a.host, a.device) = (text("host_name")?, text("mountpoint")?);
-    if a.server.is_none() && a.host.is_none() {
-        return Err(Fault::bad_request("Invalid request to attach volume to an invalid target").into());
-    }
-
-    a.mode = text("mode")?;
-    if a.mode.as_deref().is_some_and(|m| !matches!(m, "rw" | "ro")) {
-        return Err(Fault::bad_request("Invalid request to attach volume with an invalid mode.").into());
-    }
-    if v.is_read_only() && a.mode.get_or_insert_with(|| "ro".into()) != "ro" {
-        return Err(Fault::bad_request(format!("Invalid attaching mode 'rw' for volume {}.", v.id)).into());
-    }
-
-    a.is_kept = is_service(ctx, state);
-    complete(&mut a, ctx.now.into());
-    v.own_metadata.entry("readonly".into()).or_insert_with(|| "False".into());
-    v.own_metadata.insert("attached_mode".into(), a.mode.clone().unwrap_or_default());
-    state.volume.attachments.put(a);
-
-    let id = v.id.clone();
-    done(ctx, state, v)?;
-    settle(&mut state.volume, ctx.now.into(), &id);
-    Ok(Answer::empty(202))
-}
-
-fn detach(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    let wanted = f.text("attachment_id", 0..=255)?;
-    let bonds: Vec<&Attachment> = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).collect();
-    let a = match wanted {
-        Some(id) => bonds.iter().find(|a| a.id == id).ok_or_else(|| lost("Volume attachment", id))?,
-        None if bonds.len() > 1 => {
-            let message = "Invalid volume: Detach volume failed: More than one attachment, but no attachment_id provided.";
-            return Err(Fault::bad_request(message).into());
-        }
-        // (Nobody has it. A volume that is only reserved becomes free.)
-        None if bonds.is_empty() => {
-            settle(&mut state.volume, ctx.now.into(), &v.id);
-            return Ok(Answer::empty(202));
-        }
-        None => &bonds[0],
-    };
-    let a = a.to_change(ctx, rule::VOLUME_ACTIONS_DETACH)?;
-    let is_last = bonds.len() == 1;
-
-    check_kept(ctx, state, &a)?;
-    exports::revoke(&mut state.volume, &v.id, &a.id);
-    if is_last {
-        exports::revoke_connectors(&mut state.volume, &v.id);
-    }
-    exports::wait(&state.volume, &v.id)?;
-
-    // As in Cinder, this ends an error. One of the cloud's own work has a reason, and stays.
-    if v.status == Status::Error && v.why.is_none() {
-        state.volume.save(Volume { status: Status::InUse, ..v });
-    }
-    end(&mut state.volume, ctx.now.into(), a);
-    Ok(Answer::empty(202))
-}
-
-fn image_metadata(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, name: &str, f: Fields<'_>) -> Reply {
-    match name {
-        "os-set_image_metadata" => v.image_metadata.extend(checked(f.need_object("metadata")?.0)?),
-        "os-unset_image_metadata" => {
-            let key = f.need_text("key", 1..=255)?;
-            v.image_metadata.remove(key).ok_or_else(|| lost("Metadata key", key))?;
-            done(ctx, state, v)?;
-            return Ok(Answer::empty(200));
-        }
-        _ => return Ok(Answer::json(200, &json!({"metadata": v.image_metadata}))),
-    }
-
-    let answer = Answer::json(200, &json!({"metadata": v.image_metadata}));
-    done(ctx, state, v)?;
-    Ok(answer)
-}
-
-fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    encryption::need_plain(&v, "become an image, which would hold its data in the clear")?;
-    let force = flag(f, "force")?.unwrap_or(false);
-    let is_free = v.status == Status::Available || force && v.status == Status::InUse;
-    if !is_free {
-        let message = format!(
-            "Invalid volume: Volume {} status must be available or in-use with force to upload, but it is {}.",
-            v.id,
-            v.status.word()
-        );
-        return Err(Fault::bad_request(message).into());
-    }
-    writers::check_settled(&v)?;
-
-    let raw = f.text("disk_format", 1..=255)?.is_none_or(|d| d == "raw");
-    if !raw || f.text("container_format", 1..=255)?.is_some_and(|c| c != "bare") {
-        return Err(Fault::absent("images of volumes in other formats than raw in bare").into());
-    }
-
-    let visibility = match f.text("visibility", 1..=255)?.filter(|_| ctx.is_from(1)) {
-        None => image::Visibility::Shared,
-        Some(value) => {
-            image::Visibility::parse(value).ok_or_else(|| invalid(format!("no such visibility: {value}")))?
-        }
-    };
-    let mut properties: Map<String, Value> = Map::new();
-
-    // (What the image was that the volume began with: its checksum and name are not the new one's.)
-    const OF_FILE: &[&str] = &[
-        "image_id",
-        "image_name",
-        "checksum",
-        "container_format",
-        "disk_format",
-        "min_disk",
-        "min_ram",
-        "size",
-    ];
-
-    let kept = v.image_metadata.iter().filter(|(k, _)| !OF_FILE.contains(&k.as_str()));
-    properties.extend(kept.map(|(k, value)| (k.clone(), json!(value))));
-
-    let copied = image::Copied {
-        of: image::Writer::Copy { volume: v.id.clone() },
-        name: f.need_text("image_name", 1..=255)?.to_owned(),
-        visibility,
-        protected: flag(f, "protected")?.unwrap_or(false),
-        min_disk: v.size,
-        min_ram: v.image_metadata.get("min_ram").and_then(|mib| mib.parse().ok()).unwrap_or(0),
-        properties,
-    };
-
-    let name = copied.name.clone();
-    let protected = copied.protected;
-    let image = image::begin_copy(ctx, state, copied)?;
-    let now = ctx.now.into();
-    let v = Volume { status: Status::Uploading, updated: Some(now), ..v };
-    let shows_specs = rule::TYPES_EXTRA_SPECS_READ_SENSITIVE.allows(ctx);
-    let volume_type = state.volume.types.get(&v.volume_type_id).map(|t| {
-        json!({
-            "id": t.id, "name": t.name, "description": t.description, "is_public": t.is_public,
-            "extra_specs": if shows_specs { json!(t.specs) } else { json!({}) }, "qos_specs_id": t.qos,
-            "created_at": t.created.micros(), "updated_at": null, "deleted_at": null, "deleted": false,
-        })
-    });
-
-    let body = json!({"os-volume_upload_image": {
-        "id": v.id, "updated_at": v.updated.map(|t| t.micros()), "status": v.status,
-        "display_description": v.description, "size": v.size, "volume_type": volume_type, "image_id": image.id,
-        "container_format": "bare", "disk_format": "raw", "image_name": name, "protected": protected,
-        "visibility": visibility,
-    }});
-
-    state.volume.save(v);
-    Ok(Answer::json(202, &body))
-}
-
-fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?;
+fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, body: Revert) -> Result<Accepted, Halt> {
+    let s = find::snapshot(ctx, state, &body.snapshot_id?)?;
     let newest =
         state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());
 
@@ -464,8 +176,64 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     writers::check_settled(&v)?;
     writers::check_holders(state, Action::RevertVolume, &v.id, &[])?;
 
-    let task = Some(Task::Revert(s.id.clone()));
-    let status = Status::Reverting;
-    let since = ctx.now.into();
-    done(ctx, state, Volume { status, task, since, why: None, ..v })
+    let task = Task::Revert(s.id.clone());
+    Ok(begin(ctx, state, v, Status::Reverting, task))
+}
+
+fn force_delete(ctx: &Ctx<'_>, state: &mut State, v: Volume, _: NoArguments) -> Result<Accepted, Halt> {
+    volumes::begin_delete(ctx.now.into(), state, v, false, true)?;
+    Ok(Accepted::EMPTY)
+}
+
+fn set_bootable(ctx: &Ctx<'_>, state: &mut State, v: Volume, body: SetBootable) -> Result<Success<()>, Halt> {
+    let bootable = body.bootable?.ok_or_else(|| invalid("'bootable' is missing"))?;
+    save(ctx, state, Volume { bootable, ..v });
+    Ok(Success::EMPTY)
+}
+
+fn set_read_only(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut v: Volume,
+    body: SetReadOnly,
+) -> Result<Accepted, Halt> {
+    let is_read_only = body.readonly?.ok_or_else(|| invalid("'readonly' is missing"))?;
+    need_status(&v, &[Status::Available], "update readonly flag")?;
+
+    v.own_metadata.insert("readonly".into(), if is_read_only { "True" } else { "False" }.into());
+    save(ctx, state, v);
+    Ok(Accepted::EMPTY)
+}
+
+fn show_image_metadata(
+    _: &Ctx<'_>,
+    _: &mut State,
+    v: Volume,
+    _: NoArguments,
+) -> Result<Success<MetadataResponse>, Halt> {
+    Ok(Success::new(MetadataResponse { metadata: v.image_metadata }))
+}
+
+fn set_image_metadata(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut v: Volume,
+    body: SetImageMetadata,
+) -> Result<Success<MetadataResponse>, Halt> {
+    v.image_metadata.extend(required(body.metadata?, "metadata")?);
+    let metadata = v.image_metadata.clone();
+    save(ctx, state, v);
+    Ok(Success::new(MetadataResponse { metadata }))
+}
+
+fn unset_image_metadata(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut v: Volume,
+    body: UnsetImageMetadata,
+) -> Result<Success<()>, Halt> {
+    let key = body.key?;
+    v.image_metadata.remove(&key).ok_or_else(|| lost("Metadata key", &key))?;
+    save(ctx, state, v);
+    Ok(Success::EMPTY)
 }

@@ -1,20 +1,24 @@
-//! Attachments: who has a volume, and what he needs to open it (from 3.27 on; `actions` has the older forms).
+//! Attachments: who has a volume, and what a host needs to open it (from 3.27 on). `connections` has the
+//! older forms.
 //!
 //! An attachment that the compute service made belongs to it: the server has the disk open, and a user who
 //! ended it here could give the volume to somebody else meanwhile (CVE-2023-2088).
 
-use crate::common::{CountedPage, body, counted_page, listable, lost, whole};
+use crate::common::{Body, CountedPage, counted_page, listable, lost, required};
 use crate::scheduler::secret_for_nova;
 use crate::{encryption, exports, find, policy as rule, writers};
-use cloud_api::Success;
 use cloud_api::volume::attachments::{
-    AttachmentDetails, AttachmentResponse, AttachmentSummaries, AttachmentSummary, Attachments,
+    AttachmentAction, AttachmentDetails, AttachmentResponse, AttachmentSummaries, AttachmentSummary,
+    AttachmentUpdate, Attachments, NewAttachment,
 };
+use cloud_api::{Minor, NoContent, Success};
+use cloud_route::{Deferred, Output};
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
+use cloud_state::service::Signature;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentStatus, AttachmentsBy, Metadata, Status, Tables, Volume};
-use cloud_state::{Ctx, Halt, LocalState, Owned, Reply, State, Timestamp, ToChange, rights};
+use cloud_state::{Ctx, Halt, LocalState, Owned, State, Timestamp, ToChange, rights};
 use http_core::{Answer, Fault, Fields, Form};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -194,12 +198,29 @@ fn connect(a: &mut Attachment, connector: Fields<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
+/// The end of an attachment's creation.
+pub enum Creation {
+    Made(Box<Success<AttachmentResponse>>),
+    /// The answer to a failure. A `Halt` would not commit the attachment's end.
+    Ended(Answer),
+}
+
+impl Output for Creation {
+    fn into_answer(self, minor: Minor) -> Answer {
+        match self {
+            Creation::Made(response) => (*response).into_answer(minor),
+            Creation::Ended(answer) => answer,
+        }
+    }
+
+    fn describe(minor: Minor, signature: &mut Signature) {
+        <Success<AttachmentResponse> as Output>::describe(minor, signature);
+    }
+}
+
 /// `POST /v3/{project_id}/attachments`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = body(ctx, "attachment")?;
-    let f = Fields(&body);
-    let v = find::volume(ctx, state, f.need_text("volume_uuid", 1..=255)?)?
-        .to_change(ctx, rule::VOLUME_ATTACHMENT_CREATE)?;
+pub fn create(ctx: &Ctx<'_>, state: &mut State, Body(new): Body<NewAttachment>) -> Result<Creation, Halt> {
+    let v = find::volume(ctx, state, &new.volume_uuid?)?.to_change(ctx, rule::VOLUME_ATTACHMENT_CREATE)?;
     encryption::check_connectable(&v)?;
     let id = ctx.new_uuid();
 
@@ -213,11 +234,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         id,
         volume: v.id.clone(),
         project: v.project.clone(),
-        server: named_server(ctx, state, f.text("instance_uuid", 1..=255)?)?,
+        server: named_server(ctx, state, new.instance_uuid?.as_deref())?,
         host: None,
         device: None,
         status: AttachmentStatus::Reserved,
-        mode: f.text("mode", 1..=10)?.filter(|_| ctx.is_from(54)).map(str::to_owned),
+        mode: new.mode?.filter(|_| ctx.is_from(54)),
         attached: None,
         is_kept: is_service(ctx, state),
         created: ctx.now.into(),
@@ -227,7 +248,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         a.mode = Some("ro".into());
     }
 
-    if let Some(connector) = f.object("connector")?.filter(|c| !c.0.is_empty()) {
+    if let Some(connector) = new.connector?.filter(|connector| !connector.is_empty()) {
+        let connector = Fields(&connector);
         connect(&mut a, connector)?;
         exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
     }
@@ -239,13 +261,13 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// The answer to the creation of an attachment. One that the gateways do not take is ended again, because its
 /// client never learns its id.
-fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: Attachment) -> Reply {
+fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: Attachment) -> Result<Creation, Halt> {
     if a.host.is_none() {
-        return Ok(shown(&a, None).into_answer(ctx.minor()));
+        return Ok(Creation::Made(shown(&a, None).into()));
     }
 
     let fault = match exports::wait(&state.volume, &v.id) {
-        Ok(()) => return Ok(shown(&a, Some(connection(ctx, state, v, &a, &a.id)?)).into_answer(ctx.minor())),
+        Ok(()) => return Ok(Creation::Made(shown(&a, Some(connection(ctx, state, v, &a, &a.id)?)).into())),
         Err(Halt::Fault(fault)) => fault,
         Err(_) if Timestamp::from(ctx.now).since(a.created) > GATEWAY_TIMEOUT => {
             Fault::busy("The volume's iSCSI target was not changed in time.")
@@ -254,17 +276,22 @@ fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: Attachment) -> Reply
     };
 
     end(&mut state.volume, ctx.now.into(), a);
-    Ok(Form::Keyed.answer(&fault, ctx.request, ""))
+    Ok(Creation::Ended(Form::Keyed.answer(&fault, ctx.request, "")))
 }
 
 /// `PUT /v3/{project_id}/attachments/{attachment_id}`: a host opens the volume.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<Body<AttachmentUpdate>>,
+) -> Result<Success<AttachmentResponse>, Halt> {
     let mut a = find(ctx, state)?.to_change(ctx, rule::VOLUME_ATTACHMENT_UPDATE)?;
     check_kept(ctx, state, &a)?;
     crate::move_status::check_idle(state, &a.volume)?;
 
-    let body = body(ctx, "attachment")?;
-    let connector = Fields(&body).need_object("connector")?;
+    let Body(update) = body?;
+    let connector = required(update.connector?, "connector")?;
+    let connector = Fields(&connector);
     connect(&mut a, connector)?;
 
     let v = state
@@ -279,14 +306,18 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.volume.attachments.put(a.duplicate());
     settle(&mut state.volume, ctx.now.into(), &v.id);
     exports::wait(&state.volume, &v.id)?;
-    Ok(shown(&a, Some(connection(ctx, state, &v, &a, &a.id)?)).into_answer(ctx.minor()))
+    Ok(shown(&a, Some(connection(ctx, state, &v, &a, &a.id)?)))
 }
 
 /// `POST /v3/{project_id}/attachments/{attachment_id}/action`: the server has it.
-pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn action(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<AttachmentAction>,
+) -> Result<NoContent, Halt> {
     let mut a = find(ctx, state)?.to_change(ctx, rule::VOLUME_ATTACHMENT_COMPLETE)?;
     check_kept(ctx, state, &a)?;
-    if !whole(ctx)?.contains_key("os-complete") {
+    if body?.complete.is_none() {
         return Err(Fault::bad_request("There is no such action").into());
     }
     if a.status == AttachmentStatus::Reserved {
@@ -296,8 +327,19 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     complete(&mut a, ctx.now.into());
     let volume = a.volume.clone();
     state.volume.attachments.put(a);
+    clear_error(&mut state.volume, &volume);
     settle(&mut state.volume, ctx.now.into(), &volume);
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
+}
+
+/// As in Cinder, a client that completes or ends an attachment ends an `error` that an administrator has set.
+/// One of the cloud's own work has a reason, and stays. The caller settles the volume.
+pub fn clear_error(all: &mut Tables, volume: &str) {
+    let Some(v) = all.volumes.get(volume).filter(|v| v.status == Status::Error) else { return };
+    if v.why.is_none() && v.task.is_none() && v.placement.backend.is_some() {
+        let v = Volume { status: Status::Available, ..v.for_cloud() };
+        all.save(v);
+    }
 }
 
 pub fn complete(a: &mut Attachment, now: Timestamp) {
@@ -335,7 +377,9 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<AttachmentSumm
     crate::move_status::check_idle(state, &a.volume)?;
     exports::revoke(&mut state.volume, &a.volume, &a.id);
     exports::wait(&state.volume, &a.volume)?;
+
     let volume = a.volume.clone();
+    clear_error(&mut state.volume, &volume);
     end(&mut state.volume, ctx.now.into(), a);
 
     let attachments = state.volume.attachments.by(AttachmentsBy::Volume(&volume)).map(summary).collect();

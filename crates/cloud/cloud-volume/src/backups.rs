@@ -1,10 +1,11 @@
 //! Backups of volumes: full ones, and ones that have only the differences to the one before.
 
 use crate::common::{
-    Body, CountedPage, ZONE, check_zone, counted_page, invalid, links_of, listable, project, whole,
+    Body, CountedPage, ZONE, check_zone, counted_page, invalid, links_of, listable, project,
 };
 use crate::quotas::check;
 use crate::{backup_metadata, find, policy as rule, snapshots, volumes, writers};
+use cloud_api::volume::actions::BackupAction;
 use cloud_api::volume::backups::{
     self as api, BackupResponse, BackupSummaryResponse, BackupUpdate, NewBackup,
 };
@@ -16,8 +17,8 @@ use cloud_state::volume::status::{free, hold};
 use cloud_state::volume::{
     Backup, BackupEncryption, BackupsBy, CopyStatus, SnapshotsBy, Status, Tables, Task, Volume,
 };
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Halt, State, Timestamp, ToChange};
+use http_core::Fault;
 use std::cmp::Reverse;
 
 fn children<'s>(all: &'s Tables, id: &str) -> impl Iterator<Item = &'s Backup> + use<'s> {
@@ -257,23 +258,27 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
 }
 
 /// `POST /v3/{project_id}/backups/{backup_id}/action`.
-pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn action(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<BackupAction>,
+) -> Result<Accepted, Halt> {
     let b = find::backup(ctx, state, ctx.param("backup_id"))?.to_change(ctx, rule::BACKUP_ADMIN_ACTIONS)?;
-    let all = whole(ctx)?;
+    let body = body?;
 
-    if all.contains_key("os-force_delete") {
+    if body.force_delete.is_some() {
         begin_delete(ctx, state, b, true)?;
-        return Ok(Answer::empty(202));
+        return Ok(Accepted::EMPTY);
     }
 
-    let Some(to) = Fields(&all).object("os-reset_status")? else {
+    let Some(to) = body.reset else {
         return Err(Fault::absent("this action of backups").into());
     };
-    let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
+    let status = CopyStatus::parse(&to.status?);
     let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
     release_volume(ctx, state, &b);
     state.volume.save(Backup { status, is_busy: false, updated: Some(ctx.now.into()), ..b });
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 /// A restore writes the bytes as they were stored. The volume keeps its key, unless a leader of release 0.4

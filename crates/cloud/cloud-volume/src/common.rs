@@ -13,7 +13,7 @@ use cloud_state::{Ctx, State, list, uuid_of};
 use http_core::{Cut, Fault, Fields, Paging};
 use serde_json::{Map, Value};
 
-pub use cloud_api::volume::fields::{checked, display_text, flag, invalid, metadata, number};
+pub use cloud_api::volume::fields::invalid;
 
 /// The zone of backups, groups and shared services. A volume has that of its backend.
 pub const ZONE: &str = cloud_state::storage::DEFAULT_ZONE;
@@ -62,6 +62,11 @@ pub fn refusal(Invalid { field, value, reason, .. }: Invalid) -> Fault {
         }
         None => Fault::bad_request(reason),
     }
+}
+
+/// Refuses a body that lacks a field.
+pub fn required<T>(value: Option<T>, name: &str) -> Result<T, Fault> {
+    value.ok_or_else(|| Fault::bad_request(format!("'{name}' is a required property")))
 }
 
 /// Refuses a zone that is none of these.
@@ -132,7 +137,11 @@ pub fn page<T: Filtered, V>(
     show: impl Fn(&T) -> V,
 ) -> Result<(Vec<V>, Option<Vec<Link>>), Fault> {
     let matches = filters::parse::<T>(ctx, &state.volume)?;
-    let marker = ctx.request.query("marker").and_then(|id| all.get(&id));
+    let marker = ctx.request.query("marker").and_then(|id| match all {
+        // Whatever the caller sees may mark a place, also if this list does not have it.
+        Candidates::Ranked(rows) if ctx.caller().is_admin() => rows.table().get(&id),
+        _ => all.get(&id),
+    });
     let Some(Cut { items, .. }) = list::page(ctx.request, all, &matches, marker, PAGE_MAX)? else {
         return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()));
     };

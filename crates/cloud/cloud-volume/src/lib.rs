@@ -5,6 +5,7 @@
 //! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `volume_types`, `qos`,
 //!   `quotas`: a file for each kind of resource. `metadata` is common to volumes and snapshots; `about` tells
 //!   of the service itself.
+//! - `connections`: the actions by which older clients attach volumes. `upload`: a volume becomes an image.
 //! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `hints`:
 //!   the volumes that it shall be with, or apart from. `services`: backends as Cinder shows them.
 //! - `retype`, [`moves`]: a volume goes to another type or backend. `swaps`: another takes its place at a
@@ -32,6 +33,7 @@ mod attachments;
 mod backup_metadata;
 mod backups;
 mod common;
+mod connections;
 mod default_types;
 mod encryption;
 pub mod exports;
@@ -70,6 +72,7 @@ mod swap_end;
 mod swaps;
 mod transfers;
 mod unchecked;
+mod upload;
 mod volume_types;
 mod volumes;
 mod work;

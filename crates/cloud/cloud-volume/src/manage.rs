@@ -3,11 +3,15 @@
 //!
 //! A request reads the pool before it changes anything, so a wrong name or a full quota is refused at once.
 
-use crate::common::{body, check_zone, display_text, flag, invalid, metadata};
+use crate::common::{Body, check_zone, invalid};
 use crate::quotas::{check, check_size};
 use crate::retype::{backend_at, check_backend};
 use crate::{encryption, find, policy as rule, snapshots, volume_types, volumes, work, writers};
-use cloud_api::volume::manage::{Manageable, ManageableSnapshots, ManageableVolumes, SourceName};
+use cloud_api::volume::actions::NoArguments;
+use cloud_api::volume::manage::{
+    ManageSnapshot, ManageVolume, Manageable, ManageableSnapshots, ManageableVolumes, SourceName,
+};
+use cloud_api::volume::snapshots::SnapshotResponse;
 use cloud_api::volume::volumes::VolumeResponse;
 use cloud_api::{Accepted, Success};
 use cloud_state::holders::{self, Action};
@@ -16,8 +20,8 @@ use cloud_state::storage::{CephPool, Location};
 use cloud_state::volume::{
     FoundImage, Placement, Snapshot, SnapshotsBy, Task, Volume, VolumesBy, is_internal_snapshot,
 };
-use cloud_state::{Ctx, Halt, Reply, State, Work, WorkResult};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Halt, State, Work, WorkResult};
+use http_core::Fault;
 use levels::CloudLevel;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -208,11 +212,16 @@ pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Result<Success<Manageable
 }
 
 /// The name that a request's `ref` gives.
-fn reference<'f>(ctx: &Ctx<'_>, state: &State, f: Fields<'f>, rule: Rule) -> Result<&'f str, Fault> {
+fn reference<'f>(
+    ctx: &Ctx<'_>,
+    state: &State,
+    given: Option<&'f Value>,
+    rule: Rule,
+) -> Result<&'f str, Fault> {
     check_path(ctx)?;
     rule.check(ctx)?;
     state.check_level(CloudLevel::V2, "managing images")?;
-    let name = f.get("ref").and_then(|reference| reference.as_str().or(reference["source-name"].as_str()));
+    let name = given.and_then(|reference| reference.as_str().or(reference["source-name"].as_str()));
     let name = name.filter(|name| (1..=255).contains(&name.len()));
     name.ok_or_else(|| invalid("'ref' must contain a source-name of 1 to 255 bytes."))
 }
@@ -227,24 +236,26 @@ fn find_image(ctx: &Ctx<'_>, at: &Location) -> Result<FoundImage, Halt> {
 }
 
 /// `POST /v3/{project_id}/manageable_volumes`. The image is renamed to `volume-<id>`, and keeps its size.
-pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = body(ctx, "volume")?;
-    let f = Fields(&body);
-    let name = reference(ctx, state, f, rule::VOLUME_MANAGE)?;
-    let backend = backend_at(state, f.text("host", 0..=255)?)?;
-    check_zone(f.text("availability_zone", 0..=255)?, [backend.zone()])?;
+pub fn manage_volume(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Body(body): Body<ManageVolume>,
+) -> Result<Accepted<VolumeResponse>, Halt> {
+    let name = reference(ctx, state, body.reference.as_ref(), rule::VOLUME_MANAGE)?;
+    let backend = backend_at(state, body.host?.as_deref())?;
+    check_zone(body.availability_zone?.as_deref(), [backend.zone()])?;
 
     let volume_type =
-        volume_types::choose(ctx, state, f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()), None)?;
+        volume_types::choose(ctx, state, body.volume_type?.as_deref().filter(|t| !t.is_empty()), None)?;
     if encryption::is_encrypted(&state.volume, volume_type)? {
         return Err(invalid("An image that was made elsewhere cannot get an encrypted type.").into());
     }
 
     let mut v = Volume {
-        name: display_text(f, "name")?,
-        description: display_text(f, "description")?,
-        metadata: metadata(f, "metadata")?.unwrap_or_default(),
-        bootable: flag(f, "bootable")?.unwrap_or(false),
+        name: body.name?,
+        description: body.description?,
+        metadata: body.metadata?.unwrap_or_default(),
+        bootable: body.bootable?.unwrap_or(false),
         task: Some(Task::Manage(name.to_owned())),
         volume_type_id: volume_type.id.clone(),
         multiattach: volume_type.is_multiattach(),
@@ -265,17 +276,19 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     check_size(state, &v.project, v.size)?;
     check(state, &v.project, &v.volume_type_id, &[("volumes", 1), ("gigabytes", v.size)])?;
 
-    let response = Accepted::<VolumeResponse>::new(VolumeResponse { volume: volumes::view(ctx, state, &v) });
+    let response = Accepted::new(VolumeResponse { volume: volumes::view(ctx, state, &v) });
     state.volume.save(v);
-    Ok(response.into_answer(ctx.minor()))
+    Ok(response)
 }
 
 /// `POST /v3/{project_id}/manageable_snapshots`. The snapshot is renamed to `snapshot-<id>`.
-pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = body(ctx, "snapshot")?;
-    let f = Fields(&body);
-    let name = reference(ctx, state, f, rule::SNAPSHOT_EXTENSION_SNAPSHOT_MANAGE)?;
-    let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?;
+pub fn manage_snapshot(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Body(body): Body<ManageSnapshot>,
+) -> Result<Accepted<SnapshotResponse>, Halt> {
+    let name = reference(ctx, state, body.reference.as_ref(), rule::SNAPSHOT_EXTENSION_SNAPSHOT_MANAGE)?;
+    let v = find::volume(ctx, state, &body.volume_id?)?;
     snapshots::check_volume(state, v, true)?;
     encryption::need_plain(v, "take in a snapshot, which may have another key")?;
 
@@ -290,18 +303,18 @@ pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     let size = size.map_err(|why| refuse(name, why))?;
     let snapshot = Snapshot {
-        name: display_text(f, "name")?,
-        description: display_text(f, "description")?,
-        metadata: metadata(f, "metadata")?.unwrap_or_default(),
+        name: body.name?,
+        description: body.description?,
+        metadata: body.metadata?.unwrap_or_default(),
         size,
         found_as: Some(name.to_owned()),
-        ..snapshots::new(ctx, v)
+        ..snapshots::new(ctx, state, v)
     };
-    Ok(snapshots::add(state, snapshot)?.into_answer(ctx.minor()))
+    Ok(snapshots::add(state, snapshot)?)
 }
 
 /// The action `os-unmanage`: the record goes, and the image stays.
-pub fn unmanage_volume(state: &mut State, v: Volume) -> Reply {
+pub fn unmanage_volume(_: &Ctx<'_>, state: &mut State, v: Volume, _: NoArguments) -> Result<Accepted, Halt> {
     encryption::need_plain(&v, "be unmanaged: its key would be lost")?;
     writers::check_settled(&v)?;
 
@@ -315,5 +328,5 @@ pub fn unmanage_volume(state: &mut State, v: Volume) -> Reply {
     }
 
     work::forget(all, v);
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }

@@ -5,10 +5,12 @@
 //! cloud has it.
 
 use crate::writers::check_unused;
-use crate::{half_written, move_status, moves, work};
+use crate::{attachments, half_written, move_status, moves, work};
+use cloud_api::Accepted;
+use cloud_api::volume::actions::ResetVolume;
 use cloud_state::volume::{AttachmentsBy, Status, Task, TransfersBy, Volume};
-use cloud_state::{Ctx, Owned, Reply, State, Timestamp};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp};
+use http_core::Fault;
 use levels::CloudLevel;
 
 fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
@@ -32,15 +34,22 @@ fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
     }
 }
 
-pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
+pub(crate) fn reset_status(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut v: Volume,
+    body: ResetVolume,
+) -> Result<Accepted, Halt> {
     move_status::check_not_restoring(state, &v.id)?;
-    let fields = ["status", "attach_status", "migration_status"];
-    if fields.iter().all(|name| f.get(name).is_none()) {
+    let new_status = body.status?;
+    let attach_status = body.attach_status?;
+    let migration_status = body.migration_status?;
+    if new_status.is_none() && attach_status.is_none() && migration_status.is_none() {
         return Err(Fault::bad_request("Must specify 'status', 'attach_status' or 'migration_status'").into());
     }
 
     let now = Timestamp::from(ctx.now);
-    if let Some(value) = f.text("status", 1..=255)? {
+    if let Some(value) = &new_status {
         let status = Status::parse(&value.to_lowercase());
         // An offer ends when its volume leaves this status, and no reset brings it back.
         if status == Some(Status::AwaitingTransfer) && v.status != Status::AwaitingTransfer {
@@ -65,22 +74,30 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
         end_task(state, &mut v, now);
     }
 
-    if f.text("attach_status", 1..=255)? == Some("detached") {
+    let is_detached = attach_status.as_deref() == Some("detached");
+    if is_detached {
         move_status::check_idle(state, &v.id)?;
         check_unused(state, &v.id)?;
-        state.volume.attachments.remove_by_for_cloud(AttachmentsBy::Volume(&v.id));
     }
 
     let id = v.id.clone();
-    let is_cancel = f.get("status").or(f.get("migration_status")).is_some();
+    let is_cancel = new_status.is_some() || migration_status.is_some();
     state.volume.save(Volume { updated: Some(now), ..v });
+
+    if is_detached {
+        let all: Vec<_> =
+            state.volume.attachments.by(AttachmentsBy::Volume(&id)).map(Owned::for_cloud).collect();
+        for a in all {
+            attachments::end(&mut state.volume, now, a);
+        }
+    }
 
     let moving = move_status::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone());
     if let Some(moving) = moving {
         moves::cancel(state, now, &moving);
-    } else if let Some(value) = f.text("migration_status", 1..=255)? {
+    } else if let Some(value) = migration_status {
         moves::reset_result(state, &id, &value.to_lowercase())?;
     }
 
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }

@@ -1,17 +1,19 @@
 //! The actions `os-retype` and `os-migrate_volume`: where a volume goes, and whether it may. `moves` takes it
 //! there.
 
-use crate::common::{flag, invalid};
+use crate::common::invalid;
 use crate::moves::{self, own_snapshots};
 use crate::quotas::check_type;
 use crate::{encryption, scheduler, volume_types, writers};
+use cloud_api::Accepted;
+use cloud_api::volume::actions::{Migrate, Retype};
 use cloud_state::holders::Action;
 use cloud_state::storage::Backend;
 use cloud_state::volume::{
     AttachmentStatus, AttachmentsBy, Move, MovePhase, Placement, SnapshotsBy, Status, Volume, VolumeType,
 };
-use cloud_state::{Ctx, Reply, State, Timestamp};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Halt, State, Timestamp};
+use http_core::Fault;
 use levels::CloudLevel;
 
 /// Refuses a request because of a volume. `why` continues the sentence.
@@ -81,7 +83,7 @@ fn go(
     to: &Backend,
     volume_type: Option<String>,
     meanwhile: Status,
-) -> Reply {
+) -> Result<Accepted, Halt> {
     let from = source(state, &v, "migrate")?;
     let now = Timestamp::from(ctx.now);
 
@@ -93,7 +95,7 @@ fn go(
     if from.pool.is_same(&to.pool) {
         let placement = Placement { backend: Some(to.name.clone()), ..v.placement.clone() };
         moves::arrive(state, now, v, placement, volume_type.as_deref());
-        return Ok(Answer::empty(202));
+        return Ok(Accepted::EMPTY);
     }
 
     check_attachments(state, &v, "move")?;
@@ -116,7 +118,7 @@ fn go(
 
     state.volume.save(Volume { status: meanwhile, since: now, why: None, updated: Some(now), ..v });
     moves::begin(state, m);
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault> {
@@ -141,9 +143,9 @@ fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault
 }
 
 /// `os-retype`. The volume stays on its backend if that has what the new type asks for.
-pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
-    let new = volume_types::choose(ctx, state, Some(f.need_text("new_type", 1..=255)?), None)?.clone();
-    let may_move = match f.text("migration_policy", 0..=255)? {
+pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, body: Retype) -> Result<Accepted, Halt> {
+    let new = volume_types::choose(ctx, state, Some(&body.new_type?), None)?.clone();
+    let may_move = match body.migration_policy?.as_deref() {
         None | Some("never") => false,
         Some("on-demand") => true,
         Some(_) => return Err(invalid("migration_policy must be 'never' or 'on-demand'.").into()),
@@ -171,7 +173,7 @@ pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) ->
     }
 
     state.volume.save(Volume { updated: Some(now), ..v });
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 /// The enabled backend that a request's `host` names.
@@ -207,11 +209,11 @@ pub fn check_backend(
     })
 }
 
-/// `os-migrate_volume`. `force_host_copy` chooses between Cinder's ways to copy, and there is one here.
-pub fn migrate(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    flag(f, "force_host_copy")?;
-    let is_locked = flag(f, "lock_volume")? == Some(true) && v.status == Status::Available;
-    let to = backend_at(state, f.text("host", 0..=255)?)?.clone();
+/// `os-migrate_volume`.
+pub fn migrate(ctx: &Ctx<'_>, state: &mut State, v: Volume, body: Migrate) -> Result<Accepted, Halt> {
+    body.force_host_copy?;
+    let is_locked = body.lock_volume? == Some(true) && v.status == Status::Available;
+    let to = backend_at(state, body.host?.as_deref())?.clone();
     if source(state, &v, "migrate")?.name == to.name {
         return Err(refuse(&v, "is there already: the destination host must be different.").into());
     }

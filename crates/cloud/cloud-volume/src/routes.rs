@@ -9,9 +9,9 @@ use crate::{
 use cloud_route::{route, under};
 use cloud_state::rights::Target;
 use cloud_state::service::May::{self, Everybody, Rule};
-use cloud_state::service::{Absent, Entry, Run, change, read};
-use cloud_state::{Ctx, Reply, State};
-use http_core::Method::{self, Post, Put};
+use cloud_state::service::{Absent, Entry, Run};
+use cloud_state::{Ctx, State};
+use http_core::Method::Post;
 use http_core::Route;
 
 /// The path as the routes have it, if this one leaves out the project's id (3.67). Like Cinder, this takes
@@ -32,18 +32,10 @@ fn named(ctx: &Ctx<'_>, _: &State) -> Target {
 const OWN: May = Rule(rule::PROJECT, named);
 const ADMIN: May = under(rule::NO_PROJECT);
 
-const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
-    read(path, OWN, run)
-}
-
-const fn set(method: Method, path: &'static str, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
-    change(method, path, OWN, run)
-}
-
 /// The first route that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
-    read("/", Everybody, about::versions),
-    read("/v3", under(rule::GET_VERSION), about::version),
+    route!(Get, "/", Everybody, about::versions),
+    route!(Get, "/v3", rule::GET_VERSION, about::version),
     // The default types of projects.
     route!(Get, "/v3/default-types", ADMIN, default_types::list where 62..),
     route!(Get, "/v3/default-types/{target_id}", ADMIN, default_types::show where 62..),
@@ -57,7 +49,11 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v3/{project_id}/volumes/{volume_id}", OWN, volumes::show),
     route!(Put, "/v3/{project_id}/volumes/{volume_id}", OWN, volumes::update),
     route!(Delete, "/v3/{project_id}/volumes/{volume_id}", OWN, volumes::delete),
-    set(Post, "/v3/{project_id}/volumes/{volume_id}/action", actions::action),
+    Route {
+        method: Post,
+        path: "/v3/{project_id}/volumes/{volume_id}/action",
+        entry: Entry { signatures: actions::signatures, ..Entry::new(OWN, Run::Change(actions::action)) },
+    },
     route!(Get, "/v3/{project_id}/volumes/{volume_id}/metadata", OWN, metadata::list),
     route!(Post, "/v3/{project_id}/volumes/{volume_id}/metadata", OWN, metadata::add),
     route!(Put, "/v3/{project_id}/volumes/{volume_id}/metadata", OWN, metadata::set),
@@ -68,12 +64,12 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v3/{project_id}/volumes/{volume_id}/encryption/{key}", OWN, encryption::show_volume_field),
     // Attachments.
     route!(Get, "/v3/{project_id}/attachments", OWN, attachments::list),
-    set(Post, "/v3/{project_id}/attachments", attachments::create),
+    route!(Post, "/v3/{project_id}/attachments", OWN, attachments::create),
     route!(Get, "/v3/{project_id}/attachments/detail", OWN, attachments::details),
     route!(Get, "/v3/{project_id}/attachments/{attachment_id}", OWN, attachments::show),
-    set(Put, "/v3/{project_id}/attachments/{attachment_id}", attachments::update),
+    route!(Put, "/v3/{project_id}/attachments/{attachment_id}", OWN, attachments::update),
     route!(Delete, "/v3/{project_id}/attachments/{attachment_id}", OWN, attachments::delete),
-    set(Post, "/v3/{project_id}/attachments/{attachment_id}/action", attachments::action),
+    route!(Post, "/v3/{project_id}/attachments/{attachment_id}/action", OWN, attachments::action),
     // Snapshots.
     route!(Get, "/v3/{project_id}/snapshots", OWN, snapshots::list),
     route!(Post, "/v3/{project_id}/snapshots", OWN, snapshots::create),
@@ -81,7 +77,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v3/{project_id}/snapshots/{snapshot_id}", OWN, snapshots::show),
     route!(Put, "/v3/{project_id}/snapshots/{snapshot_id}", OWN, snapshots::update),
     route!(Delete, "/v3/{project_id}/snapshots/{snapshot_id}", OWN, snapshots::delete),
-    set(Post, "/v3/{project_id}/snapshots/{snapshot_id}/action", snapshots::action),
+    route!(Post, "/v3/{project_id}/snapshots/{snapshot_id}/action", OWN, snapshots::action),
     route!(Get, "/v3/{project_id}/snapshots/{snapshot_id}/metadata", OWN, metadata::list),
     route!(Post, "/v3/{project_id}/snapshots/{snapshot_id}/metadata", OWN, metadata::add),
     route!(Put, "/v3/{project_id}/snapshots/{snapshot_id}/metadata", OWN, metadata::set),
@@ -97,7 +93,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Put, "/v3/{project_id}/backups/{backup_id}", OWN, backups::update where 9..),
     route!(Delete, "/v3/{project_id}/backups/{backup_id}", OWN, backups::delete),
     route!(Post, "/v3/{project_id}/backups/{backup_id}/restore", OWN, backups::restore),
-    set(Post, "/v3/{project_id}/backups/{backup_id}/action", backups::action),
+    route!(Post, "/v3/{project_id}/backups/{backup_id}/action", OWN, backups::action),
     route!(Get, "/v3/{project_id}/backups/{backup_id}/export_record", OWN, records::export),
     // To another project. (Newer clients use the second name.)
     route!(Get, "/v3/{project_id}/os-volume-transfer", OWN, transfers::list),
@@ -115,16 +111,16 @@ pub const ROUTES: &[Route<Entry>] = &[
     // Images that were made elsewhere. (From 3.8 on they have a second path.)
     route!(Get, "/v3/{project_id}/os-volume-manage", OWN, manage::list_volumes),
     route!(Get, "/v3/{project_id}/os-volume-manage/detail", OWN, manage::list_volumes),
-    set(Post, "/v3/{project_id}/os-volume-manage", manage::manage_volume),
+    route!(Post, "/v3/{project_id}/os-volume-manage", OWN, manage::manage_volume),
     route!(Get, "/v3/{project_id}/manageable_volumes", OWN, manage::list_volumes),
     route!(Get, "/v3/{project_id}/manageable_volumes/detail", OWN, manage::list_volumes),
-    set(Post, "/v3/{project_id}/manageable_volumes", manage::manage_volume),
+    route!(Post, "/v3/{project_id}/manageable_volumes", OWN, manage::manage_volume),
     route!(Get, "/v3/{project_id}/os-snapshot-manage", OWN, manage::list_snapshots),
     route!(Get, "/v3/{project_id}/os-snapshot-manage/detail", OWN, manage::list_snapshots),
-    set(Post, "/v3/{project_id}/os-snapshot-manage", manage::manage_snapshot),
+    route!(Post, "/v3/{project_id}/os-snapshot-manage", OWN, manage::manage_snapshot),
     route!(Get, "/v3/{project_id}/manageable_snapshots", OWN, manage::list_snapshots),
     route!(Get, "/v3/{project_id}/manageable_snapshots/detail", OWN, manage::list_snapshots),
-    set(Post, "/v3/{project_id}/manageable_snapshots", manage::manage_snapshot),
+    route!(Post, "/v3/{project_id}/manageable_snapshots", OWN, manage::manage_snapshot),
     // Types.
     route!(Get, "/v3/{project_id}/types", OWN, volume_types::list),
     route!(Post, "/v3/{project_id}/types", OWN, volume_types::create),
@@ -167,11 +163,11 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v3/{project_id}/extensions", OWN, about::extensions),
     route!(Get, "/v3/{project_id}/resource_filters", OWN, about::filters),
     route!(Get, "/v3/{project_id}/os-services", OWN, services::list),
-    set(Put, "/v3/{project_id}/os-services/{what}", services::change),
+    route!(Put, "/v3/{project_id}/os-services/{what}", OWN, services::change),
     route!(Get, "/v3/{project_id}/scheduler-stats/get_pools", OWN, services::pools),
     route!(Get, "/v3/{project_id}/os-hosts", OWN, services::hosts),
     route!(Get, "/v3/{project_id}/os-hosts/{host}", OWN, services::host),
-    get("/v3/{project_id}/capabilities/{host}", services::capabilities),
+    route!(Get, "/v3/{project_id}/capabilities/{host}", OWN, services::capabilities),
     route!(Get, "/v3/{project_id}/messages", OWN, messages::list),
     route!(Get, "/v3/{project_id}/messages/{message_id}", OWN, messages::show),
     route!(Delete, "/v3/{project_id}/messages/{message_id}", OWN, messages::delete),

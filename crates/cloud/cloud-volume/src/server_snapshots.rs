@@ -10,7 +10,8 @@ use http_core::Fault;
 pub fn snapshot_for(ctx: &Ctx<'_>, state: &mut State, volume: &str, name: String) -> Result<Snapshot, Fault> {
     let v = find::volume(ctx, state, volume)?;
     snapshots::check_volume(state, v, true)?;
-    let mut s = Snapshot { name: Some(name), description: v.description.clone(), ..snapshots::new(ctx, v) };
+    let mut s =
+        Snapshot { name: Some(name), description: v.description.clone(), ..snapshots::new(ctx, state, v) };
     quotas::check(state, &s.project, &s.volume_type_id, &[("snapshots", 1), ("gigabytes", s.size)])?;
     state.volume.save(s.duplicate());
     Ok(s)

@@ -1,15 +1,18 @@
 //! Backends as administrators see Cinder's: services, hosts, pools and capabilities.
 
-use crate::common::{ZONE, whole};
+use crate::common::{ZONE, required};
 use crate::{policy as rule, scheduler, volume_types};
 use cloud_api::Success;
-use cloud_api::volume::services::{self as api, BackendPools, HostUses, VolumeHosts, VolumeServices};
+use cloud_api::volume::services::{
+    self as api, BackendCapabilities, BackendPools, Capability, ChangedService, HostUses, ServiceChange,
+    VolumeHosts, VolumeServices,
+};
+use cloud_route::Deferred;
 use cloud_state::storage::{Backend, Storage};
 use cloud_state::table::Row;
 use cloud_state::volume::{SnapshotsBy, VolumesBy};
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
-use http_core::{Answer, Fault, Fields};
-use serde_json::json;
+use cloud_state::{Ctx, Halt, State, Timestamp};
+use http_core::Fault;
 use std::collections::BTreeMap;
 
 const VOLUME: &str = "cinder-volume";
@@ -74,41 +77,47 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<VolumeServices>, Hal
 }
 
 /// `PUT /v3/{project_id}/os-services/{what}`. A disabled backend gets no new volumes, and serves the rest.
-pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn change(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<ServiceChange>,
+) -> Result<Success<ChangedService>, Halt> {
     rule::SERVICES_UPDATE.check(ctx)?;
-    let all = whole(ctx)?;
+    let body = body?;
     let what = ctx.param("what");
-    let f = Fields(&all);
-    let host = f.need_text("host", 1..=255)?;
+    let host = body.host?;
     if matches!(what, "freeze" | "thaw") {
         let unknown = || Fault::bad_request(format!("No service found with host={host}"));
-        state.storage().backend_at(host).ok_or_else(unknown)?;
+        state.storage().backend_at(&host).ok_or_else(unknown)?;
         return Err(Fault::absent("frozen backends").into());
     }
 
-    let binary = f.text("binary", 1..=255)?.or(f.text("service", 1..=255)?).unwrap_or_default();
+    let binary = body.binary?.or(body.service?).unwrap_or_default();
     let service = services(ctx, state).into_iter().find(|s| s.binary == binary && s.host == host);
     let unknown = || Fault::not_found(format!("Service {binary} could not be found on host {host}."));
     let backend = service.ok_or_else(unknown)?.backend;
     let disabled = match what {
         "enable" => None,
         "disable" => Some(String::new()),
-        "disable-log-reason" => Some(f.need_text("disabled_reason", 1..=255)?.trim().to_owned()),
+        "disable-log-reason" => Some(required(body.disabled_reason?, "disabled_reason")?.trim().to_owned()),
         _ => return Err(Fault::absent("this action of services").into()),
     };
 
     let backend = backend.ok_or_else(|| Fault::absent("switching off another service than a backend"))?;
     state.check_level(Storage::SINCE, "switching a backend on or off")?;
-    let status = if disabled.is_some() { "disabled" } else { "enabled" };
-    let mut body = json!({"host": host, "binary": binary, "service": "", "disabled": disabled.is_some(), "status": status});
-    if what != "disable" {
-        body["disabled_reason"] = json!(disabled);
-    }
+    let changed = ChangedService {
+        host,
+        binary,
+        service: String::new(),
+        disabled: disabled.is_some(),
+        status: if disabled.is_some() { "disabled" } else { "enabled" }.to_owned(),
+        disabled_reason: (what != "disable").then(|| disabled.clone()),
+    };
 
     let mut storage = state.storage().clone();
     storage.backends.insert(backend.name.clone(), Backend { disabled, ..backend.clone() });
     state.volume.settings.put(storage);
-    Ok(Answer::json(200, &body))
+    Ok(Success::new(changed))
 }
 
 /// `GET /v3/{project_id}/scheduler-stats/get_pools`.
@@ -213,22 +222,34 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Success<HostUses>, Halt> {
 }
 
 /// `GET /v3/{project_id}/capabilities/{host}`.
-pub fn capabilities(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn capabilities(ctx: &Ctx<'_>, state: &State) -> Result<Success<BackendCapabilities>, Halt> {
+    const PROPERTIES: [(&str, &str, &str); 4] = [
+        ("thin_provisioning", "Thin Provisioning", "Sets thin provisioning."),
+        ("compression", "Compression", "Enables compression."),
+        ("qos", "QoS", "Enables QoS."),
+        ("replication_enabled", "Replication", "Enables replication."),
+    ];
+
     rule::CAPABILITIES.check(ctx)?;
     let all = scheduler::capabilities(ctx.local, &state.volume, named(ctx, state)?);
-    let property =
-        |title, description| json!({"title": title, "description": description, "type": "boolean"});
-    let body = json!({
-        "namespace": format!("OS::Storage::Capabilities::{}", ctx.param("host")),
-        "vendor_name": all["vendor_name"], "volume_backend_name": all["volume_backend_name"], "pool_name": null,
-        "driver_version": all["driver_version"], "storage_protocol": all["storage_protocol"],
-        "display_name": null, "description": null, "visibility": null, "replication_targets": [],
-        "properties": {
-            "thin_provisioning": property("Thin Provisioning", "Sets thin provisioning."),
-            "compression": property("Compression", "Enables compression."),
-            "qos": property("QoS", "Enables QoS."),
-            "replication_enabled": property("Replication", "Enables replication."),
-        },
+    let text = |key: &str| all[key].as_str().unwrap_or_default().to_owned();
+
+    let properties = PROPERTIES.map(|(name, title, description)| {
+        let capability =
+            Capability { title: title.into(), description: description.into(), value_type: "boolean".into() };
+        (name.to_owned(), capability)
     });
-    Ok(Answer::json(200, &body))
+    Ok(Success::new(BackendCapabilities {
+        namespace: format!("OS::Storage::Capabilities::{}", ctx.param("host")),
+        vendor_name: text("vendor_name"),
+        volume_backend_name: text("volume_backend_name"),
+        pool_name: (),
+        driver_version: text("driver_version"),
+        storage_protocol: text("storage_protocol"),
+        display_name: (),
+        description: (),
+        visibility: (),
+        replication_targets: Vec::new(),
+        properties: properties.into(),
+    }))
 }

@@ -1,15 +1,17 @@
 //! Snapshots of volumes.
 
-use crate::common::{Body, CountedPage, counted_page, listable, whole};
+use crate::common::{Body, CountedPage, counted_page, listable};
 use crate::quotas::check;
 use crate::{find, move_status, policy as rule, writers};
+use cloud_api::volume::actions::SnapshotAction;
 use cloud_api::volume::snapshots::{self as api, NewSnapshot, SnapshotResponse, SnapshotUpdate};
 use cloud_api::{Accepted, Success};
 use cloud_route::Deferred;
 use cloud_state::holders::{self, Action};
-use cloud_state::volume::{CopyStatus, Metadata, Snapshot, SnapshotsBy, Status, Task, Volume};
-use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::volume::{BootSettings, CopyStatus, Metadata, Snapshot, SnapshotsBy, Status, Task, Volume};
+use cloud_state::{Ctx, Halt, State, Timestamp, ToChange};
+use http_core::Fault;
+use levels::CloudLevel;
 
 fn view(s: &Snapshot) -> api::Snapshot {
     api::Snapshot {
@@ -85,7 +87,7 @@ pub fn check_kept_by(v: &Volume) -> Result<(), Fault> {
 }
 
 /// The record of a new snapshot, without a name, a description or metadata.
-pub fn new(ctx: &Ctx<'_>, v: &Volume) -> Snapshot {
+pub fn new(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Snapshot {
     let now = ctx.now.into();
     Snapshot {
         id: ctx.new_uuid(),
@@ -104,7 +106,7 @@ pub fn new(ctx: &Ctx<'_>, v: &Volume) -> Snapshot {
         progress: "0%".into(),
         found_as: None,
         group_snapshot: None,
-        former_boot: None,
+        former_boot: (state.level() >= CloudLevel::V5).then(|| BootSettings::of(v)),
         created: now,
         updated: None,
     }
@@ -133,7 +135,7 @@ pub fn create(
         name: body.name?,
         description: body.description?,
         metadata: body.metadata?.unwrap_or_default(),
-        ..new(ctx, v)
+        ..new(ctx, state, v)
     };
     Ok(add(state, snapshot)?)
 }
@@ -184,48 +186,47 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
 }
 
 /// `POST /v3/{project_id}/snapshots/{snapshot_id}/action`.
-pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn action(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    Deferred(body): Deferred<SnapshotAction>,
+) -> Result<Accepted, Halt> {
     let s = find::snapshot(ctx, state, ctx.param("snapshot_id"))?;
-    let all = whole(ctx)?;
-    let f = Fields(&all);
+    let body = body?;
 
-    if all.contains_key("os-force_delete") {
+    if body.force_delete.is_some() {
         let s = s.to_change(ctx, rule::SNAPSHOT_ADMIN_ACTIONS_FORCE_DELETE)?;
         begin_delete(ctx, state, s, true)?;
-        return Ok(Answer::empty(202));
+        return Ok(Accepted::EMPTY);
     }
-    if all.contains_key("os-unmanage") {
+    if body.unmanage.is_some() {
         let s = s.to_change(ctx, rule::SNAPSHOT_EXTENSION_SNAPSHOT_UNMANAGE)?;
         return unmanage(state, s);
     }
 
-    let reset = f.object("os-reset_status")?;
-    let update = f.object("os-update_snapshot_status")?;
-    let Some(to) = reset.or(update) else {
+    let is_reset = body.reset.is_some();
+    let Some(to) = body.reset.or(body.report) else {
         return Err(Fault::absent("this action of snapshots").into());
     };
-    let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
+    let status = CopyStatus::parse(&to.status?);
     let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
 
-    let rule = if reset.is_some() {
-        rule::SNAPSHOT_ADMIN_ACTIONS_RESET_STATUS
-    } else {
-        rule::UPDATE_SNAPSHOT_STATUS
-    };
+    let rule =
+        if is_reset { rule::SNAPSHOT_ADMIN_ACTIONS_RESET_STATUS } else { rule::UPDATE_SNAPSHOT_STATUS };
     let mut s = s.to_change(ctx, rule)?;
     if !ctx.caller().is_admin() {
         check_reported(&s, status)?;
     }
 
     s.status = status;
-    if let Some(progress) = to.text("progress", 1..=10)? {
-        progress.clone_into(&mut s.progress);
+    if let Some(progress) = to.progress? {
+        s.progress = progress;
     }
 
     // (The administrator's reset ends what was being done.)
     (s.is_busy, s.updated) = (false, Some(ctx.now.into()));
     state.volume.save(s);
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 /// The owner may report the end of work that is done elsewhere, but not of the cloud's own.
@@ -247,7 +248,7 @@ fn check_reported(s: &Snapshot, status: CopyStatus) -> Result<(), Fault> {
 }
 
 /// The record goes, and the snapshot stays in its image.
-fn unmanage(state: &mut State, s: Snapshot) -> Reply {
+fn unmanage(state: &mut State, s: Snapshot) -> Result<Accepted, Halt> {
     let is_at_rest = matches!(s.status, CopyStatus::Available | CopyStatus::Error) && !s.is_busy;
     let is_held = holders::refusal(state, Action::UnmanageSnapshot, &s.id, &[]).is_some();
     if !is_at_rest || s.group_snapshot.is_some() || is_held {
@@ -257,5 +258,5 @@ fn unmanage(state: &mut State, s: Snapshot) -> Reply {
     }
 
     state.volume.drop_row(s);
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }

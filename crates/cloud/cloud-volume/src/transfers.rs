@@ -11,7 +11,7 @@ use cloud_route::Deferred;
 use cloud_state::identity::Grantor;
 use cloud_state::list::Candidates;
 use cloud_state::volume::{
-    BootSettings, Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume,
+    AttachmentsBy, BootSettings, Snapshot, SnapshotsBy, Status, Tables, Transfer, TransfersBy, Volume,
 };
 use cloud_state::{Ctx, Halt, Owned, State, ToChange};
 use data_encoding::HEXLOWER;
@@ -110,6 +110,7 @@ pub fn create(
 
     drop(snapshots);
     crate::move_status::check_idle(state, &v.id)?;
+    check_detached(&state.volume, &v)?;
 
     if no_snapshots {
         check_snapshots_can_stay(state, &v)?;
@@ -134,6 +135,14 @@ pub fn create(
     state.volume.transfers.put(transfer);
     state.volume.save(Volume { status: Status::AwaitingTransfer, updated: Some(ctx.now.into()), ..v });
     Ok(Accepted::new(TransferResponse { transfer: shown }))
+}
+
+/// A reset can have made a volume available that a host of its project has open.
+fn check_detached(all: &Tables, v: &Volume) -> Result<(), Fault> {
+    if all.attachments.totals(AttachmentsBy::Volume(&v.id)).count > 0 {
+        return Err(Fault::bad_request("Invalid volume: It still has an attachment. Detach it first."));
+    }
+    Ok(())
 }
 
 /// Snapshots that stay with their project still lie in the volume, and share its key.
@@ -212,6 +221,7 @@ pub fn accept(
         return Err(Fault::bad_request(message).into());
     }
 
+    check_detached(&state.volume, &v)?;
     if t.no_snapshots {
         check_snapshots_can_stay(state, &v)?;
     }
@@ -225,8 +235,10 @@ pub fn accept(
         check(state, &project, &v.volume_type_id, &more)?;
     }
 
-    for s in staying.into_iter().filter(|s| s.former_boot.is_none()) {
-        state.volume.save(Snapshot { former_boot: Some(BootSettings::of(&v)), ..s });
+    for s in staying {
+        let taken = s.former_boot.clone().unwrap_or_else(|| BootSettings::of(&v));
+        let former_boot = Some(BootSettings { bootable: v.bootable, ..taken });
+        state.volume.save(Snapshot { former_boot, ..s });
     }
     for s in snapshots {
         state.volume.save(Snapshot { project: project.clone(), user: user.clone(), ..s });

@@ -1,7 +1,7 @@
 //! Volumes: making, showing, listing, changing, deleting.
 
 use crate::common::{
-    Body, CountedPage, check_zone, counted_page, invalid, links_of, listable, lost, project, service_id,
+    self, Body, CountedPage, check_zone, counted_page, invalid, links_of, listable, lost, project, service_id,
 };
 use crate::hints::Affinity;
 use crate::quotas::{check, check_size};
@@ -269,9 +269,13 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
         // The image that has the snapshot now may be gone before the copy ends.
         move_status::check_idle(state, &of.id)?;
 
-        // After a transfer, the volume's settings are its new owner's, who may also have left the type.
+        // The image metadata describe the snapshot's content.
         let boot = s.former_boot.clone().unwrap_or_else(|| BootSettings::of(of));
-        (v.bootable, v.image_metadata) = (boot.bootable, boot.image_metadata);
+        v.image_metadata = boot.image_metadata;
+
+        // As in Cinder, the flag is the volume's present one. But after a transfer, the volume's settings
+        // are its new owner's, who may also have left the type.
+        v.bootable = if of.project == s.project { of.bootable } else { boot.bootable };
         let kept_type = state.volume.types.get(&s.volume_type_id).map_or(&of.volume_type_id, |kept| &kept.id);
         (volume_type, near) = (Some(kept_type.clone()), of.placement.backend.as_deref());
         (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
@@ -412,6 +416,9 @@ pub fn update(
 ) -> Result<Success<VolumeResponse>, Halt> {
     let mut v = find::volume(ctx, state, ctx.param("volume_id"))?.to_change(ctx, rule::VOLUME_UPDATE)?;
     let Body(update) = body?;
+    if ctx.is_from(53) && common::body(ctx, "volume")?.is_empty() {
+        return Err(Fault::bad_request("Invalid input for field/attribute volume: it is empty").into());
+    }
 
     v.name = update.name?.unwrap_or(v.name);
     v.description = update.description?.unwrap_or(v.description);

@@ -1,7 +1,39 @@
 //! Attachments of volumes.
 
+use super::Reference;
+use super::fields::Connector;
 use super::volumes::Volume;
-use crate::{Flatten, IdOf, Json, Link, Omit, response};
+use crate::{Enveloped, Flatten, IdOf, Json, Late, Link, Nullable, Omit, Text, request, response};
+
+request! {
+    /// `POST /attachments`.
+    pub struct NewAttachment: Open {
+        volume_uuid: Late<Reference>,
+        instance_uuid: Late<Option<Reference>>,
+        /// Before 3.54 it has no effect.
+        mode: Late<Option<Text<1, 10>>>,
+        /// Without one, the volume is only reserved.
+        connector: Late<Connector>,
+    }
+
+    /// `PUT /attachments/{attachment_id}`.
+    pub struct AttachmentUpdate: Open {
+        connector: Late<Connector>,
+    }
+
+    /// `POST /attachments/{attachment_id}/action`.
+    pub struct AttachmentAction: Open {
+        complete: Nullable<Json> as "os-complete",
+    }
+}
+
+impl Enveloped for NewAttachment {
+    const KEY: &str = "attachment";
+}
+
+impl Enveloped for AttachmentUpdate {
+    const KEY: &str = "attachment";
+}
 
 response! {
     pub struct AttachmentResponse {

@@ -1,4 +1,4 @@
-//! The [`Late`](crate::Late) fields of Cinder's bodies. Calls without a typed body use the same functions.
+//! The [`Late`](crate::Late) fields of Cinder's bodies.
 
 use super::{Label, Properties};
 use crate::object::Object;
@@ -43,6 +43,8 @@ forms! {
     /// A name or description in an update. Null clears it: that is `Some(None)`.
     DisplayTextUpdate: Option<String>, Label, display_text_update;
     Metadata: Pairs, Properties, metadata;
+    /// What a host tells about itself: its name, and perhaps its iSCSI initiator.
+    Connector: Object, Object, object;
 }
 
 /// The fields that a body does not declare, as keys with their values.
@@ -72,7 +74,7 @@ pub fn invalid(what: impl std::fmt::Display) -> Fault {
 }
 
 /// A whole number, which some clients write as text.
-pub fn number(f: Fields<'_>, name: &str) -> Result<Option<u64>, Fault> {
+fn number(f: Fields<'_>, name: &str) -> Result<Option<u64>, Fault> {
     let Some(value) = f.get(name) else { return Ok(None) };
     let number = match value {
         Json::String(s) if s.bytes().all(|b| b.is_ascii_digit()) => s.parse().ok(),
@@ -83,7 +85,7 @@ pub fn number(f: Fields<'_>, name: &str) -> Result<Option<u64>, Fault> {
 }
 
 /// True and false, as Python's clients write them, too.
-pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
+fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
     let wrong = || Fault::bad_request(format!("Invalid input for field/attribute {name}: it is no boolean"));
     match f.get(name) {
         None => Ok(None),
@@ -94,7 +96,7 @@ pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
 }
 
 /// A name or description; older clients put `display_` before it.
-pub fn display_text(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
+fn display_text(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
     let old = format!("display_{name}");
     let text = match f.text(name, 0..=TEXT_MAX)? {
         Some(text) => Some(text),
@@ -108,14 +110,18 @@ fn display_text_update(f: Fields<'_>, name: &str) -> Result<Option<Option<String
     if is_named { display_text(f, name).map(Some) } else { Ok(None) }
 }
 
+fn object(f: Fields<'_>, name: &str) -> Result<Option<Object>, Fault> {
+    Ok(f.object(name)?.map(|fields| fields.0.clone()))
+}
+
 /// Metadata: text under names.
-pub fn metadata(f: Fields<'_>, name: &str) -> Result<Option<Pairs>, Fault> {
+fn metadata(f: Fields<'_>, name: &str) -> Result<Option<Pairs>, Fault> {
     let Some(all) = f.object(name)? else { return Ok(None) };
     checked(all.0).map(Some)
 }
 
 /// The same for an object that is nothing else.
-pub fn checked(all: &Object) -> Result<Pairs, Fault> {
+fn checked(all: &Object) -> Result<Pairs, Fault> {
     const COUNT_MAX: usize = 128;
     if all.len() > COUNT_MAX {
         return Err(invalid(format!("more than {COUNT_MAX} properties")));

@@ -1,5 +1,6 @@
 //! Cinder's API. A microversion 3.x is its minor version x here.
 
+pub mod actions;
 pub mod attachments;
 pub mod backups;
 pub mod fields;

@@ -1,8 +1,80 @@
 //! The service about itself: its backends, hosts, extensions and filters.
 
-use crate::{Json, Link, Omit, response};
+use super::Reference;
+use crate::{Json, Late, Link, Omit, Text, request, response};
+use std::collections::BTreeMap;
+
+request! {
+    /// `PUT /os-services/{what}`.
+    pub struct ServiceChange: Open {
+        host: Late<Reference>,
+        binary: Late<Option<Reference>>,
+        /// An older name of `binary`.
+        service: Late<Option<Reference>>,
+        /// Only `disable-log-reason` takes it, and needs it.
+        disabled_reason: Late<Option<Text<1, 255>>>,
+    }
+}
 
 response! {
+    /// `GET /` and `GET /v3/`.
+    pub struct VolumeVersions {
+        versions: Vec<VolumeVersion>,
+    }
+
+    pub struct VolumeVersion {
+        id: String,
+        status: String,
+        /// The newest microversion.
+        version: String,
+        min_version: String,
+        updated: String,
+        links: Vec<VersionLink>,
+        media_types: Vec<MediaType> as "media-types",
+    }
+
+    pub struct VersionLink {
+        rel: String,
+        media_type: Omit<String> as "type",
+        href: String,
+    }
+
+    pub struct MediaType {
+        base: String,
+        media_type: String as "type",
+    }
+
+    /// The response to `PUT /os-services/{what}`.
+    pub struct ChangedService {
+        host: String,
+        binary: String,
+        service: String,
+        disabled: bool,
+        status: String,
+        disabled_reason: Omit<Option<String>>,
+    }
+
+    /// `GET /capabilities/{host}`.
+    pub struct BackendCapabilities {
+        namespace: String,
+        vendor_name: String,
+        volume_backend_name: String,
+        pool_name: (),
+        driver_version: String,
+        storage_protocol: String,
+        display_name: (),
+        description: (),
+        visibility: (),
+        replication_targets: Vec<String>,
+        properties: BTreeMap<String, Capability>,
+    }
+
+    pub struct Capability {
+        title: String,
+        description: String,
+        value_type: String as "type",
+    }
+
     /// `GET /os-services`.
     pub struct VolumeServices {
         services: Vec<VolumeService>,

@@ -64,7 +64,6 @@ impl Enveloped for NewVolume {
 
 impl Enveloped for VolumeUpdate {
     const KEY: &str = "volume";
-    const MAY_BE_EMPTY: bool = false;
 }
 
 response! {

@@ -66,6 +66,7 @@ mod transfers;
 mod typed_bodies;
 mod typed_routes;
 mod unified_limits;
+mod volume_attachments;
 mod volume_extra_specs;
 mod volume_features;
 mod volume_hints;

@@ -148,3 +148,17 @@ fn a_snapshot_that_stays_behind_boots_as_its_volume_did() {
     let shown = d.giver.ok(&mut d.w, Get, &format!("volumes/{copy}"), Value::Null);
     assert_eq!(shown["volume"]["volume_image_metadata"]["hw_firmware_type"], "uefi");
 }
+
+#[test]
+fn a_snapshot_keeps_the_image_metadata_of_its_time() {
+    let mut d = Deal::new();
+    let action = format!("volumes/{}/action", d.volume);
+    let firmware = |kind: &str| json!({"os-set_image_metadata": {"metadata": {"hw_firmware_type": kind}}});
+    d.giver.ok(&mut d.w, Post, &action, firmware("uefi"));
+    let snapshot = d.copy("snapshot");
+
+    d.giver.ok(&mut d.w, Post, &action, firmware("bios"));
+    let copy = d.giver.volume(&mut d.w, json!({"snapshot_id": snapshot}));
+    let shown = d.giver.ok(&mut d.w, Get, &format!("volumes/{copy}"), Value::Null);
+    assert_eq!(shown["volume"]["volume_image_metadata"]["hw_firmware_type"], "uefi");
+}

@@ -3,8 +3,7 @@
 use cloud_core::service::SERVICES;
 
 /// Lower a count when routes get types. A service that is not here has none without.
-const UNTYPED: &[(&str, usize)] =
-    &[("identity", 28), ("image", 5), ("volumev3", 14), ("compute", 45), ("placement", 25)];
+const UNTYPED: &[(&str, usize)] = &[("identity", 28), ("image", 5), ("compute", 45), ("placement", 25)];
 
 #[test]
 fn each_service_has_its_count_of_untyped_routes() {

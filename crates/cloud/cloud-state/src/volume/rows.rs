@@ -364,7 +364,7 @@ owned! {
         pub found_as: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub group_snapshot: Option<String>,
-        /// Once a transfer has left it behind. From format level 5 on.
+        /// Those of its volume when it was taken, or when a transfer left it behind. From format level 5 on.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub former_boot: Option<BootSettings>,
         pub created: Timestamp,

@@ -231,9 +231,11 @@ pub fn update(
         return Err(invalid(format!("Volume {id:.50} cannot be both added and removed.")).into());
     }
 
+    // A 404 would be taken for the group's.
+    let unknown = |fault: Fault| refuse(fault.message);
     let updated = Some(ctx.now.into());
     for id in added {
-        let v = find::volume(ctx, state, id)?.to_change(ctx, rule::GROUP_UPDATE)?;
+        let v = find::volume(ctx, state, id).map_err(unknown)?.to_change(ctx, rule::GROUP_UPDATE)?;
         move_status::check_idle(state, id)?;
         group.check_member(&v).map_err(refuse)?;
         if !matches!(v.status, Status::Available | Status::InUse) {
@@ -243,7 +245,7 @@ pub fn update(
     }
 
     for id in removed {
-        let v = find::volume(ctx, state, id)?.to_change(ctx, rule::GROUP_UPDATE)?;
+        let v = find::volume(ctx, state, id).map_err(unknown)?.to_change(ctx, rule::GROUP_UPDATE)?;
         if v.group.as_ref() != Some(&group.id) {
             return Err(refuse(format!("Volume {id} is not in group {}.", group.id)).into());
         }

@@ -88,7 +88,7 @@ pub fn create(
             name: whole.name.clone(),
             description: whole.description.clone(),
             group_snapshot: Some(whole.id.clone()),
-            ..snapshots::new(ctx, v)
+            ..snapshots::new(ctx, state, v)
         };
         snapshots::add(state, part)?;
     }

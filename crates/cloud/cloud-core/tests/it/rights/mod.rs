@@ -58,15 +58,18 @@ fn each_route_and_each_action_has_zeds_verdict() {
             let own: Vec<&Line> = lines.iter().filter(|line| line.is_of(service, route)).collect();
             assert!(!own.is_empty(), "routes.txt lacks {} {}", route.method.name(), route.path);
 
-            // A typed route of actions has a signature for each, whose body has its name as the only key.
+            // The keys of the bodies of a typed route of actions are the names of those.
             let newest = service.microversions.map_or(0, |versions| versions.max.1);
             let signatures = [1, newest].into_iter().flat_map(route.entry.signatures);
             let bodies = signatures.filter_map(|signature| signature.request);
             let is_by_action = own.iter().all(|line| line.text.is_some());
             for body in bodies.filter(|_| is_by_action) {
-                let action = body.schema["required"][0].to_string();
-                let has_line = own.iter().any(|line| line.text.is_some_and(|text| text.ends_with(&action)));
-                assert!(has_line, "routes.txt lacks the action {action} of {}", route.path);
+                let names = body.schema["properties"].as_object().unwrap().keys();
+                for action in names.map(|name| format!("{name:?}")) {
+                    let has_line =
+                        own.iter().any(|line| line.text.is_some_and(|text| text.ends_with(&action)));
+                    assert!(has_line, "routes.txt lacks the action {action} of {}", route.path);
+                }
             }
         }
     }
