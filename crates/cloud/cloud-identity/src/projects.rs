@@ -145,7 +145,8 @@ fn make(ctx: &Ctx<'_>, all: &mut Tables, request: ProjectRequest, is_domain: boo
         (None, None)
     } else {
         let own = ctx.only_domain().unwrap_or("default");
-        let parent = find(all, parent.or(domain).unwrap_or(own))?;
+        let parent = find(all, parent.or(domain).unwrap_or(own));
+        let parent = parent.map_err(|missing| Fault::bad_request(missing.message))?;
         if domain.is_some_and(|d| d != parent.domain_id()) {
             return Err(Fault::bad_request("Parent project and project are in different domains.").into());
         }

@@ -8,7 +8,7 @@ use crate::visibility::Visibility;
 use cloud_api::network::forwarding as api;
 use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
-use cloud_state::network::{Floating, FloatingBy, ForwardingsBy, PortForwarding, Tables};
+use cloud_state::network::{Floating, FloatingBy, ForwardingsBy, PortForwarding, Tables, Target};
 use cloud_state::{Ctx, Halt, State, ToChange};
 use core::net::{IpAddr, SocketAddrV4};
 use http_core::Fault;
@@ -74,6 +74,26 @@ fn check_conflicts(all: &Tables, new: &PortForwarding) -> Result<(), Fault> {
     }
 }
 
+fn new_target(
+    ctx: &Ctx<'_>,
+    all: &Tables,
+    parent: &Floating,
+    port: &str,
+    address: Option<IpAddr>,
+) -> Result<Target, Fault> {
+    // The port's lack of a router is 404 for a floating IP, and 400 for a forwarding.
+    let is_unreachable = |fault: &Fault| fault.kind == floating::UNREACHABLE;
+    let target = floating::target(all, &Visibility::of(ctx), parent, port, address);
+    let target =
+        target.map_err(|fault| if is_unreachable(&fault) { refused(&fault.message) } else { fault })?;
+
+    if let Some(other) = all.floating.by(FloatingBy::Port(port)).next() {
+        let message = format!("Port {port} already has the floating IP {}.", other.address);
+        return Err(fault(409, "PortHasBindingFloatingIP", message));
+    }
+    Ok(target)
+}
+
 /// Stores a new forwarding, or changes `old`.
 fn store(
     ctx: &Ctx<'_>,
@@ -94,18 +114,18 @@ fn store(
     }
 
     let port = required("internal_port_id", new.internal_port_id.or(old.map(|f| f.port.clone())))?;
-    let kept = old.filter(|f| f.port == port).map(|f| IpAddr::V4(*f.internal.ip()));
-    let target =
-        floating::target(all, &Visibility::of(ctx), &parent, &port, new.internal_ip_address.or(kept));
-    // The port's lack of a router is 404 for a floating IP, and 400 for a forwarding.
-    let is_unreachable = |fault: &Fault| fault.kind == floating::UNREACHABLE;
-    let target =
-        target.map_err(|fault| if is_unreachable(&fault) { refused(&fault.message) } else { fault })?;
+    let kept = old.filter(|f| f.port == port).map(|f| Target {
+        port: port.clone(),
+        fixed: IpAddr::V4(*f.internal.ip()),
+        router: f.router.clone(),
+    });
 
-    if let Some(other) = all.floating.by(FloatingBy::Port(&port)).next() {
-        let message = format!("Port {port} already has the floating IP {}.", other.address);
-        return Err(fault(409, "PortHasBindingFloatingIP", message));
-    }
+    // A target that stays is not checked again: its port may have got a floating IP since.
+    let target = match kept.filter(|kept| new.internal_ip_address.is_none_or(|address| address == kept.fixed))
+    {
+        Some(kept) => kept,
+        None => new_target(ctx, all, &parent, &port, new.internal_ip_address)?,
+    };
     let (IpAddr::V4(external), IpAddr::V4(internal)) = (parent.address, target.fixed) else {
         return Err(refused("Only IPv4 addresses have port forwardings"));
     };

@@ -83,3 +83,17 @@ fn a_limit_of_a_missing_service_is_a_bad_request() {
         json!({"project_id": "$project", "service_id": "gone", "resource_name": "k", "resource_limit": 3});
     call(scene, "admin", "POST /identity/v3/limits", json!({"limits": [limit]}), 400);
 }
+
+#[test]
+fn a_project_below_one_that_is_missing_is_a_bad_request() {
+    let scene = &mut Scene::default();
+    for field in ["parent_id", "domain_id"] {
+        call(
+            scene,
+            "admin",
+            "POST /identity/v3/projects",
+            json!({"project": {"name": "p", field: "gone"}}),
+            400,
+        );
+    }
+}

@@ -118,3 +118,17 @@ fn a_pool_or_a_scope_is_shared_for_the_project_that_a_policy_names() {
         }
     }
 }
+
+#[test]
+fn a_forwarding_can_be_changed_after_its_port_has_got_a_floating_ip() {
+    let scene = &mut Scene::default();
+    let forwardings = "/network/v2.0/floatingips/$floatingips/port_forwardings";
+    let new = json!({"port_forwarding": {
+        "protocol": "tcp", "external_port": 80, "internal_port": 80, "internal_port_id": "$ports",
+    }});
+    let id = id_of(&call(scene, "member", &format!("POST {forwardings}"), new, 201)["port_forwarding"]);
+    create(scene, "floatingip", json!({"floating_network_id": "$external", "port_id": "$ports"}), 201);
+
+    let change = json!({"port_forwarding": {"external_port": 81}});
+    call(scene, "member", &format!("PUT {forwardings}/{id}"), change, 200);
+}
