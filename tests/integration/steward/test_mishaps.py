@@ -125,12 +125,13 @@ def test_rebuilt_monitors_get_their_settings_back_or_health_says_that_they_are_l
     wait_until("the warning", lambda: "STEWARD_SETTINGS_LOST" in site.query("health")["checks"])
 
 
-def test_a_monitor_whose_store_is_older_than_the_osds_stops(own_cluster, tmp_path):
+@pytest.mark.parametrize("names", ["a", "abc"])
+def test_monitors_whose_stores_are_older_than_the_osds_stop(own_cluster, tmp_path, names):
     cluster = own_cluster()
-    cluster.up("--osds 1 --osd-size 1G")
-    folder = cluster.dir / "mon/ceph-a/store.db"
-    cluster.kill("mon.a")
-    shutil.copytree(folder, tmp_path / "older")
+    cluster.up(f"--mons {len(names)} --osds 1 --osd-size 1G")
+    monitors = [f"mon.{name}" for name in names]
+    cluster.kill(*monitors)
+    shutil.copytree(cluster.dir / "mon", tmp_path / "older")
     cluster.up()
 
     for _ in range(10):
@@ -139,11 +140,17 @@ def test_a_monitor_whose_store_is_older_than_the_osds_stops(own_cluster, tmp_pat
     cluster.create_pool("newer", pgs=1)
     cluster.wait_until_clean()
 
-    cluster.kill("mon.a")
-    shutil.rmtree(folder)
-    shutil.copytree(tmp_path / "older", folder)
-    cluster.start("mon.a")
-    pid = cluster.pid("mon.a")
-    cluster.killed.add("mon.a")
-    wait_until("the monitor to stop", lambda: not is_running(pid))
-    loligo_refuses(1, "older than the OSDs", "mon -i a -c", cluster.conf)
+    cluster.kill(*monitors)
+    shutil.rmtree(cluster.dir / "mon")
+    shutil.copytree(tmp_path / "older", cluster.dir / "mon")
+    for monitor in monitors:
+        cluster.start(monitor)
+    pids = {name: cluster.pid(f"mon.{name}") for name in names}
+    cluster.killed.update(monitors)
+
+    def stopped():
+        return [name for name, pid in pids.items() if not is_running(pid)]
+
+    wait_until("a majority to stop", lambda: 2 * len(stopped()) > len(names))
+    for name in stopped():
+        loligo_refuses(1, "older than the OSDs", f"mon -i {name} -c", cluster.conf)

@@ -128,7 +128,7 @@ impl MonCore {
             old_clients: Default::default(),
             periodic: Default::default(),
             announced: BTreeMap::new(),
-            staleness: None,
+            staleness: Default::default(),
             sessions: BTreeMap::new(),
             auth_epoch: view.auth.epoch(),
             unproposed: None,
@@ -193,7 +193,7 @@ impl MonCore {
 
     /// Why this monitor must stop: its store is older than an OSD's maps, whose epochs it would use again.
     pub fn staleness(&self) -> Option<&str> {
-        self.volatile.staleness.as_deref()
+        self.volatile.staleness.proof()
     }
 
     /// The monitor map.

@@ -46,6 +46,7 @@ mod rebuild;
 mod response;
 mod run;
 mod session;
+mod staleness;
 mod state;
 pub mod testing;
 mod volatile;

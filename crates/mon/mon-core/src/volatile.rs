@@ -5,6 +5,7 @@ use crate::mon::probes::Probes;
 use crate::osd::{OldClients, Silences, Stalls};
 use crate::periodic::Periodic;
 use crate::session::Session;
+use crate::staleness::Staleness;
 use crate::state::View;
 use mgr_core::Manager;
 use std::borrow::Cow;
@@ -27,8 +28,7 @@ pub struct VolatileState {
     pub(crate) periodic: Periodic,
     /// The newest format level that each other monitor read when it last connected.
     pub(crate) announced: BTreeMap<String, u16>,
-    /// The proof that this monitor's store is outdated.
-    pub(crate) staleness: Option<String>,
+    pub(crate) staleness: Staleness,
     /// Sessions with this monitor.
     pub sessions: BTreeMap<SessionId, Session>,
     /// The auth service's epoch at the last tick.

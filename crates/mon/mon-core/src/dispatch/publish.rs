@@ -18,6 +18,7 @@ use messages::{
 use replica::Batch;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use types::OsdId;
 use types::logentry::{LogEntry, LogPrio};
 
 impl MonCore {
@@ -133,11 +134,7 @@ impl MonCore {
             );
             v.note(LogLevel::Error, line.clone());
             v.clog(LogPrio::ERROR, line.clone());
-
-            // Among several monitors this one may only lag behind the others.
-            if v.mon.map.mons.len() == 1 {
-                self.volatile.staleness.get_or_insert(line);
-            }
+            self.volatile.staleness.osd_is_ahead(v, OsdId(osd), sub.start - 1, line);
         }
 
         let mut digest = None;

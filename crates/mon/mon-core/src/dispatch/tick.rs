@@ -18,6 +18,7 @@ impl MonCore {
             return;
         }
 
+        self.volatile.staleness.tick(&self.view);
         self.send_lagging_maps();
         self.end_outdated_sessions();
         if !self.leads() {

@@ -1,7 +1,7 @@
 //! A map that is injected into a stopped monitor's store holds from its start on, and is committed once.
 
 use mon_core::testing::{Disk, World};
-use mon_core::{InjectError, Role, StoredMonMap};
+use mon_core::{InjectError, MonEvent, Role, StoredMonMap};
 use replica::Machine;
 use types::monmap::MonMap;
 
@@ -63,4 +63,45 @@ fn an_osd_that_is_ahead_of_the_monitors_is_reported() {
         w.subscribe(osd, "osdmap", start);
         assert_eq!(w.lines.iter().any(|l| l.contains("their store is older than the OSDs")), is_reported);
     }
+}
+
+/// One of three monitors, which this OSD has told of the next map. Only osd.0 is up.
+fn told_of_the_next_map_by(osd: &str) -> World {
+    let mut w = World::open_disk(disk_of_three());
+    let session = w.open(Role::Mon, osd, 7000, "allow *");
+    w.subscribe(session, "osdmap", u64::from(w.core.osdmap().epoch.0) + 2);
+    w
+}
+
+fn is_stale_after(w: &mut World, ticks: u32) -> bool {
+    for _ in 0..ticks {
+        w.advance(1);
+    }
+    w.core.staleness().is_some()
+}
+
+#[test]
+fn one_of_several_monitors_is_stale_when_it_serves_on_without_an_osds_map() {
+    let mut w = told_of_the_next_map_by("osd.0");
+    assert!(!is_stale_after(&mut w, 1));
+
+    w.event(MonEvent::Readable(false));
+    assert!(!is_stale_after(&mut w, 4));
+
+    w.event(MonEvent::Readable(true));
+    assert!(is_stale_after(&mut w, 2));
+}
+
+#[test]
+fn a_monitor_that_catches_up_is_not_stale() {
+    let mut w = told_of_the_next_map_by("osd.0");
+    assert!(!is_stale_after(&mut w, 1));
+
+    assert_eq!(w.command(Role::Mon, r#"{"prefix":"osd set","key":"noout"}"#).0, 0);
+    assert!(!is_stale_after(&mut w, 10));
+}
+
+#[test]
+fn an_osd_that_is_not_up_stops_no_quorum() {
+    assert!(!is_stale_after(&mut told_of_the_next_map_by("osd.7"), 10));
 }
