@@ -1,15 +1,19 @@
 """An unfound object, or a pool that does not answer, raises health and keeps no other disk from being saved."""
 
 import json
+import os
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from harness.backups import NEVER, Store, await_next_second, write
 from harness.built import LOLIGO
-from harness.cluster import loligo, loligo_refuses
+from harness.cluster import loligo, loligo_refuses, read_exports
+from harness.file_system import Mounts
 from harness.process import run
+from harness.sample_buckets import client
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.long
@@ -97,3 +101,66 @@ def test_a_run_gives_a_silent_pool_up_and_saves_the_rest(site, store):
     assert store.newest("disks/sound") != first
     assert len(store.backups("away/")) == 18, "none counts as deleted"
     wait_until("the alert", lambda: "BACKUP_FAILED" in site.health_checks())
+
+
+def write_files(site, byte):
+    """The file `apart` lies in the pool `away`. Gives the selector of its backups."""
+    if not site.query("fs ls"):
+        site.up("--fs")
+        site.ceph("osd pool create away 1")
+        site.ceph("fs add_data_pool cephfs away")
+
+    with closing(Mounts(site.dir)) as mounts:
+        root = mounts.mount(f"mount-{byte}")
+        if not (root / "apart").exists():
+            (root / "apart").touch()
+            os.setxattr(root / "apart", "ceph.file.layout.pool", b"away")
+        for name in "apart", "whole":
+            (root / name).write_bytes(bytes([byte]) * 100)
+    return "fs:cephfs:/"
+
+
+def write_objects(site, byte):
+    """The same for objects, which are too large to lie in the index."""
+    if not (site.dir / "s3rc").exists():
+        site.up("--s3")
+        site.ceph("osd pool create away 1")
+        loligo("s3 add-class COLD away")
+
+    keys = read_exports(site.dir / "s3rc")
+    s3 = client(site.dir, (keys["AWS_ACCESS_KEY_ID"], keys["AWS_SECRET_ACCESS_KEY"]))
+    s3.create_bucket(Bucket="mixed")
+    s3.put_object(Bucket="mixed", Key="apart", Body=bytes([byte]) * 200_000, StorageClass="COLD")
+    s3.put_object(Bucket="mixed", Key="whole", Body=bytes([byte]) * 200_000)
+    return "bucket:mixed"
+
+
+@pytest.mark.parametrize("fill", [write_files, write_objects])
+def test_a_file_or_object_without_an_answer_is_left_out_and_its_earlier_backup_stays(site, store, background, fill):
+    selector = fill(site, 1)
+    for pool in site.query("osd pool ls"):
+        site.ceph("osd pool set", pool, "size", 2)
+        site.ceph("osd pool set", pool, "min_size", 2 if pool == "away" else 1)
+    site.wait_until_clean()
+
+    loligo("schedule add nightly backup", selector, "--store", "here", "--keep", "last=1", *NEVER)
+    loligo("schedule run nightly")
+    first = store.newest()
+    await_next_second(time.time())
+
+    fill(site, 2)
+    site.ceph("config set client rados_osd_op_timeout 50")
+    stop(site, 0)
+    background.start("run", LOLIGO, "schedule", "run", "nightly")
+    [line] = wait_until("the warning", lambda: site.health_checks().get("SCHEDULE_STALLED"))
+    assert line.endswith("in the pool away")
+
+    [line] = wait_until("the alert", lambda: site.health_checks().get("BACKUP_INCOMPLETE"))
+    assert "apart" in line
+    assert "whole" not in line
+    assert [backup["id"] == first for backup in store.backups()] == [True, False]
+
+    site.up()
+    summary = loligo("schedule run nightly")
+    assert "1 backup made, 2 removed" in summary
+    assert ", 0 B read" not in summary, "it reads what the last one has left out"

@@ -23,6 +23,10 @@ impl LeftOut {
         self.count == 0
     }
 
+    pub fn has_unreadable(&self) -> bool {
+        self.unreadable > 0
+    }
+
     pub(crate) fn add(&mut self, name: &str, why: impl fmt::Display) {
         tracing::warn!("{name} is left out: {why}");
         self.count += 1;
@@ -31,7 +35,7 @@ impl LeftOut {
         }
     }
 
-    /// For one whose data is damaged. Fails if there are too many of those.
+    /// For one whose data is damaged, or out of reach. Fails if there are too many of those.
     pub(crate) fn add_unreadable(&mut self, name: &str, why: impl fmt::Display) -> anyhow::Result<()> {
         self.unreadable += 1;
         ensure!(

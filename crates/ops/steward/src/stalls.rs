@@ -4,8 +4,11 @@
 use crate::Cluster;
 use crate::full_pools::full_pools;
 use backup::Wait;
+use fs_client::Mount;
+use fs_mount::FsMount;
 use rados::{Local, Rados};
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::time::Duration;
 use steward_core::STALLED;
 
@@ -65,6 +68,17 @@ impl Cluster {
             result = work => result,
             never = watch => never,
         }
+    }
+
+    /// Does a run's work in a file system. A mount has a session of its own, whose stalls count as well.
+    pub(crate) async fn in_mount<T>(
+        &self,
+        mount: &FsMount,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
+        let session =
+            Cluster { conf: self.conf.clone(), rados: mount.rados().clone(), others: Rc::default() };
+        session.noting_stalls(session.with_timeouts(Box::pin(work))).await
     }
 
     /// Does work whose requests to the OSDs fail with ETIMEDOUT. After the first such failure they do so as

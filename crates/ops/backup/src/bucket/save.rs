@@ -153,7 +153,7 @@ impl Saver<'_> {
             match error.downcast_ref::<Error>() {
                 Some(Error::NoSuchVersion) => return Ok(None),
                 Some(Error::DataGone) => {}
-                Some(damage @ (Error::Damaged(_) | Error::Rados(Errno::EIO))) => {
+                Some(damage @ (Error::Damaged(_) | Error::Rados(Errno::EIO | Errno::ETIMEDOUT))) => {
                     why = damage.to_string();
                     break;
                 }

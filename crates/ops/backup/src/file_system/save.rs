@@ -99,7 +99,9 @@ impl<M: Mount> Saver<'_, M> {
             }
 
             let (covered, stored) = match self.fs.read_extent(file, start + offset, length - offset).await {
-                Err(errno @ (Errno::EIO | Errno::EPERM | Errno::EOPNOTSUPP)) => bail!(Unreadable(errno)),
+                Err(errno @ (Errno::EIO | Errno::EPERM | Errno::EOPNOTSUPP | Errno::ETIMEDOUT)) => {
+                    bail!(Unreadable(errno))
+                }
                 read => read?,
             };
             if stored.is_empty() {

@@ -481,8 +481,10 @@ async fn save_and_expire(
             || (saves_records && item.kind == Kind::Records)
     };
     let backups = own_backups(cluster, repository, &run.name).await?;
-    let forgetting =
-        stream::iter(expired(run, &backups, is_selected)?).map(|backup| repository.forget(backup.id));
+    let mut expired = expired(run, &backups, is_selected)?;
+    expired.retain(|backup| !summary.partly_unreadable.contains(&backup.item));
+
+    let forgetting = stream::iter(expired).map(|backup| repository.forget(backup.id));
     let mut forgotten = forgetting.buffer_unordered(repository.connections());
     while forgotten.try_next().await?.is_some() {
         summary.removed += 1;

@@ -2,8 +2,10 @@
 
 use crate::cloud;
 use anyhow::{Context, bail};
-use backup::{Limits, Repository, S3Access, Store};
+use backup::{LeftOut, Limits, Repository, S3Access, Store};
+use backup_core::Item;
 use schedule::TimeZone;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use steward_core::{LOCAL_STORE, Outcome, Rate, Schedule, Settings, StoreSettings, text};
 
@@ -55,6 +57,8 @@ pub struct RunSummary {
     pub notes: Vec<String>,
     failures: Vec<String>,
     omissions: Vec<String>,
+    /// Their new backups lack what could not be read, so the earlier ones may have its only copy.
+    pub partly_unreadable: BTreeSet<Item>,
 }
 
 impl RunSummary {
@@ -69,6 +73,16 @@ impl RunSummary {
         self.omissions.push(sentence);
     }
 
+    /// Names the files or objects that an item's new backup lacks.
+    pub fn note_gaps(&mut self, item: &Item, left_out: &LeftOut) {
+        if !left_out.is_empty() {
+            self.leave_out(format!("{item}: {left_out}"));
+        }
+        if left_out.has_unreadable() {
+            self.partly_unreadable.insert(item.clone());
+        }
+    }
+
     /// Takes in the summary of a part of the run.
     pub fn absorb(&mut self, part: RunSummary) {
         self.made += part.made;
@@ -76,6 +90,7 @@ impl RunSummary {
         self.notes.extend(part.notes);
         self.failures.extend(part.failures);
         self.omissions.extend(part.omissions);
+        self.partly_unreadable.extend(part.partly_unreadable);
     }
 
     pub fn has_failed(&self) -> bool {
@@ -93,7 +108,7 @@ impl RunSummary {
     }
 
     fn outcome_with(self, tally: String) -> Outcome {
-        let RunSummary { made, removed, notes, failures, omissions } = self;
+        let RunSummary { made, removed, notes, failures, omissions, .. } = self;
         let is_incomplete = failures.is_empty() && !omissions.is_empty();
         let is_ok = failures.is_empty() && !is_incomplete;
         let count = failures.len() + omissions.len() + notes.len();

@@ -269,9 +269,7 @@ impl Saver<'_> {
 
         let project = owner.is_project.then_some(owner.id.as_str());
         let backup = self.commit(item, bucket.split_name().1, project, files).await?;
-        if !left_out.is_empty() {
-            summary.leave_out(format!("{item}: {left_out}"));
-        }
+        summary.note_gaps(item, &left_out);
 
         // Any other selector takes all of an owner's buckets.
         if !is_named(&self.run.schedule().select, item) {
@@ -299,14 +297,13 @@ impl Saver<'_> {
         };
         let prefix = snapshot_prefix(self.repository, &self.run.name);
         let save = fs_mount::with_file_system(&self.cluster.conf, name, async |fs| {
-            Ok(self.repository.save_folder(&fs, path, settings, &prefix, earlier).await)
+            let save = self.repository.save_folder(&fs, path, settings, &prefix, earlier);
+            Ok(self.cluster.in_mount(&fs.0, save).await)
         });
         let (files, bytes_read, left_out) = save.await.context("cannot mount it")??;
 
         self.commit(item, name, None, files).await?;
-        if !left_out.is_empty() {
-            summary.leave_out(format!("{item}: {left_out}"));
-        }
+        summary.note_gaps(item, &left_out);
         Ok(bytes_read)
     }
 }
