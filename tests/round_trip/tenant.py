@@ -31,7 +31,7 @@ WITH_BUCKETS_OF_S3 = [theme for theme in WITH_BUCKETS if theme != swift.swift]
 UNSAVED = re.compile("ListParts|ListMultipartUploads|GetUsage")
 # These differ between any two responses.
 PASSING_HEADERS = re.compile("date|connection|x-amz-(request-id|id-2)|x-trans-id|x-openstack-request-id")
-PASSING_TEXT = re.compile(rb"<(RequestId|HostId)>[^<]*</\1>")
+PASSING_TEXT = re.compile(rb"<(RequestId|HostId)>[^<]*</\1>|The gateway's time is [^<]*")
 CUSTOMER_KEY = "x-amz-server-side-encryption-customer-"
 
 
