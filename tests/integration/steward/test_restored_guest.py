@@ -10,6 +10,7 @@ import pytest
 
 from harness.backups import SERVERS, Store, User
 from harness.cloud import IMAGES
+from harness.cluster import loligo
 from harness.uefi_guest import make_disk
 from harness.wait import wait_until
 
@@ -141,4 +142,6 @@ def test_a_deleted_guest_returns_with_its_addresses_and_unseals_what_it_sealed(e
 
     # The host still has its own, newer file of the TPM.
     assert ann.restore(before_the_wipe, "in_place")["left_out"] == []
+    # Other hardware takes nothing from it.
+    loligo("hardware --set hw_video_model=vga --dir", cluster.dir, again)
     assert boot(ann, again) == marks | {"volume": "marked", "wiped": ""}

@@ -192,6 +192,29 @@ def test_only_an_administrator_reads_or_sets_a_machine_and_never_a_running_one(s
     assert site.admin.ask("PUT", path, {"record": machine["record"] | {"hardware": {"hw_unknown": "1"}}})[0] == 400
 
 
+def test_a_server_gets_other_firmware_and_keeps_its_tpm(project, tmp_path):
+    server = project.server(imageRef=project.image(hw_tpm_version="2.0", hw_disk_bus="sata"))
+    state = project.set_tpm(server, "sealed")
+    command = ["hardware --dir", project.site.cluster.dir, server]
+    before = json.loads(loligo(*command, "--json"))
+    uefi = ["--set", "hw_firmware_type=uefi", "--set", "hw_machine_type=q35"]
+
+    loligo_refuses(1, "stop it first", *command, *uefi)
+    project.user.act(server, "os-stop", "SHUTOFF")
+    loligo_refuses(1, "not authorized", "hardware --openrc", project.user.write_openrc(tmp_path / "openrc"), server, *uefi)
+    loligo_refuses(1, "is not supported", *command, "--set", "hw_firmware_type=efi")
+    loligo_refuses(1, "firmware is no setting", *command, *uefi, "--set", "firmware=uefi")
+    loligo_refuses(1, "has no property", *command, "--unset", "hw_vif_model")
+    assert json.loads(loligo(*command, "--json")) == before
+
+    assert json.loads(loligo(*command, *uefi, "--unset", "hw_disk_bus", "--json")) == UEFI
+    project.user.act(server, "os-start", "ACTIVE")
+    on_host = project.on_host(server)
+    assert on_host["hardware"]["firmware"] == "uefi"
+    assert on_host["tpm_state"] == state
+    assert [disk.device for disk in observe.see_server(project.site, server).disks] == ["vda"]
+
+
 @pytest.fixture
 def restored_in_place(project):
     """A server that was rebuilt after its backup, and is restored. Gives it, and the command that undoes that."""

@@ -8,7 +8,7 @@ const DAEMONS: &str = "Daemons, which `up` and `deploy` start for you";
 const GROUPS: [(&str, &[&str]); 8] = [
     ("A cluster on this machine", &["up", "status", "down", "finalize"]),
     ("A cluster on several hosts", &["deploy", "volume", "package", "takeover"]),
-    ("The cloud", &["cloud", "tls", "import"]),
+    ("The cloud", &["cloud", "hardware", "tls", "import"]),
     ("Storage", &["ceph", "rbd", "rados", "iscsi", "nfs", "s3", "radosgw-admin"]),
     ("Backups and alerts", &["backup", "snapshot", "schedule", "notify"]),
     ("Troubleshooting", &["support-bundle", "objectstore-tool"]),

@@ -65,6 +65,8 @@ enum Command {
     Backup(steward::cli::backup::Args),
     /// Take snapshots of all disks of a server, and roll it back to one
     Snapshot(steward::cli::snapshot::Args),
+    /// Show or change a server's firmware, chipset and other hardware
+    Hardware(steward::cli::hardware::Args),
     /// Run the daemon that sends alerts and runs schedules
     Steward(steward::cli::steward::Args),
     /// Pack this host's logs and the cluster's state into an archive, without secrets
@@ -225,6 +227,7 @@ fn run() -> anyhow::Result<()> {
         Command::Schedule(args) => steward::cli::schedule::main(args),
         Command::Backup(args) => steward::cli::backup::main(args),
         Command::Snapshot(args) => steward::cli::snapshot::main(args),
+        Command::Hardware(args) => steward::cli::hardware::main(args),
         Command::Steward(args) => {
             heap::stay_small();
             steward::cli::steward::main(args)

@@ -1,11 +1,13 @@
-//! The commands. Each but `snapshot` has the flags of [`ClusterArgs`](crate::ClusterArgs).
+//! The commands. Each but `hardware` and `snapshot` has the flags of [`ClusterArgs`](crate::ClusterArgs).
 
 pub mod backup;
 pub mod cloud_backup;
 mod guest_files;
+pub mod hardware;
 pub mod notify;
 pub mod schedule;
 mod selectors;
+mod servers;
 pub mod snapshot;
 pub mod steward;
 mod stores;

@@ -1,11 +1,12 @@
 //! `loligo snapshot`: snapshots of all disks of a server. It needs only a member's login.
 
+use super::servers::{find_server, login, send};
 use super::table;
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use cloud_api::IdOf;
 use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_api::compute::snapshots::{NewServerSnapshot, Rollback, ServerSnapshot, ServerSnapshotStatus};
-use cloud_client::{Api, Call, Openrc, refusal_message};
+use cloud_client::Api;
 use cmdline::{ClusterDir, Output};
 use runtime::say::Progress;
 use std::path::PathBuf;
@@ -25,20 +26,6 @@ pub struct Args {
     output: Output,
     #[command(subcommand)]
     command: Command,
-}
-
-impl Args {
-    /// The `OS_*` variables go before `LOLIGO_DIR`: who has read a member's `openrc` must not act as `admin`.
-    fn login(&self) -> anyhow::Result<Openrc> {
-        match (&self.openrc, self.dir.flag()) {
-            (Some(_), Some(_)) => bail!("give --dir or --openrc, not both"),
-            (None, None) if std::env::var_os("OS_AUTH_URL").is_some() => Openrc::of_environment(),
-            (None, None) if self.dir.path().is_none() => {
-                bail!("name a login by --openrc FILE or --dir DIR, or source an openrc")
-            }
-            (named, _) => Openrc::read(&self.dir.openrc(named.as_deref())),
-        }
-    }
 }
 
 #[derive(clap::Subcommand)]
@@ -89,7 +76,7 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 }
 
 async fn run(args: Args) -> anyhow::Result<()> {
-    let api = args.login()?.open().await?;
+    let api = login(&args.dir, args.openrc.as_deref())?.open().await?;
 
     let (Command::Create { server, .. }
     | Command::List { server }
@@ -107,33 +94,6 @@ async fn run(args: Args) -> anyhow::Result<()> {
             snapshots.roll_back(&snapshot, Rollback { stop, start, exclude }).await
         }
         Command::Remove { snapshot, .. } => snapshots.remove(&snapshot).await,
-    }
-}
-
-/// Makes a call. Of a refusal, only the cloud's sentence is the error.
-async fn send<'a, T: 'a>(call: Call<'a, T>) -> anyhow::Result<T> {
-    call.await.map_err(|error| match &error {
-        cloud_client::Error::Refused { response, .. } => match refusal_message(response) {
-            Some(message) => anyhow!(message),
-            None => error.into(),
-        },
-        _ => error.into(),
-    })
-}
-
-/// A name is looked for in the login's project. By its id, an administrator finds any server.
-async fn find_server(api: &Api, name: &str) -> anyhow::Result<Server> {
-    if cloud_api::is_uuid(name) {
-        return send(api.show::<Server>(&name.into())).await;
-    }
-
-    let pattern = format!("^{}$", regex_lite::escape(name));
-    let mut found = send(api.list::<Server>(&[("name", pattern.as_str())])).await?;
-    found.retain(|server| server.name == name);
-    match found.len() {
-        0 => bail!("the project has no server {name:?}"),
-        1 => Ok(found.remove(0)),
-        count => bail!("{count} servers are named {name:?}: give the id of one"),
     }
 }
 

@@ -6,7 +6,7 @@ mod file_systems;
 pub mod hold;
 mod in_place;
 pub mod leftovers;
-mod machine;
+pub(crate) mod machine;
 mod missing_disks;
 pub mod new;
 mod new_ports;
