@@ -5,14 +5,18 @@ use mon_core::{InjectError, MonEvent, Role, StoredMonMap};
 use replica::Machine;
 use types::monmap::MonMap;
 
-/// The store of mon.a, whose map also has b and c.
-fn disk_of_three() -> Disk {
+/// mon.a, whose map also has b and c.
+fn one_of_three() -> World {
     let mut w = World::new(1);
     for (name, port) in [("b", 3301), ("c", 3302)] {
         let add = format!(r#"{{"prefix":"mon add","name":"{name}","addr":"127.0.0.1:{port}"}}"#);
         assert_eq!(w.command(Role::Mon, &add).0, 0);
     }
-    w.disk
+    w
+}
+
+fn disk_of_three() -> Disk {
+    one_of_three().disk
 }
 
 fn only(map: &MonMap, name: &str) -> MonMap {
@@ -67,7 +71,7 @@ fn an_osd_that_is_ahead_of_the_monitors_is_reported() {
 
 /// One of three monitors, which this OSD has told of the next map. Only osd.0 is up.
 fn told_of_the_next_map_by(osd: &str) -> World {
-    let mut w = World::open_disk(disk_of_three());
+    let mut w = one_of_three();
     let session = w.open(Role::Mon, osd, 7000, "allow *");
     w.subscribe(session, "osdmap", u64::from(w.core.osdmap().epoch.0) + 2);
     w
