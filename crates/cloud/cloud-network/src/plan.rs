@@ -278,9 +278,10 @@ fn forwarding(f: &rows::PortForwarding) -> Forwarding {
     Forwarding { protocol: if f.is_udp { UDP } else { TCP }, external: f.external, internal: f.internal }
 }
 
+/// A disabled port is left out, so nothing passes it.
 fn router(all: &Tables, r: &rows::Router) -> Router {
     let gateway = r.gateway.as_ref().and_then(|g| {
-        let p = all.ports.get(&g.port)?;
+        let p = all.ports.get(&g.port).filter(|p| p.up)?;
         let via = p.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)?.gateway).collect();
         Some(Gateway { interface: router_interface(all, p), via, snat: g.snat })
     });
@@ -289,7 +290,7 @@ fn router(all: &Tables, r: &rows::Router) -> Router {
     Router {
         id: r.id.clone(),
         interfaces: routers::interfaces(all, &r.id)
-            .filter(|p| is_mac(&p.mac))
+            .filter(|p| p.up && is_mac(&p.mac))
             .map(|p| router_interface(all, p))
             .collect(),
         gateway,

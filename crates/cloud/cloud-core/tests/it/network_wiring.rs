@@ -6,8 +6,8 @@ use cloud_network::{
 };
 use cloud_route::Handler;
 use cloud_state::identity::{Caller, Scope, Token};
-use cloud_state::network::INTERFACE;
-use cloud_state::{Ctx, LocalState, Options, State};
+use cloud_state::network::{Gateway, INTERFACE, Port, Router};
+use cloud_state::{Ctx, LocalState, Options, Owned, State};
 use core::net::IpAddr;
 use http_core::{Method, Params, Request};
 use serde_json::{Value, json};
@@ -184,4 +184,39 @@ fn a_router_leaves_a_host_that_dies() {
     host_lives(&mut state, "h2", false);
     cloud_network::fail_over(&mut state, "h2");
     assert!(!is_at(&state, "h1") && !is_at(&state, "h2"));
+}
+
+#[test]
+fn a_router_forwards_nothing_through_a_disabled_port() {
+    let mut state = State::default();
+    let (network, _) = network(&mut state);
+    hosts(&mut state);
+    let id = made(&mut state, 3, &json!({"router": {"name": "r"}}), routers::create);
+
+    let [inner, other, outer] =
+        [(4, INTERFACE), (5, INTERFACE), (6, routers::GATEWAY)].map(|(random, owner)| {
+            let new =
+                |ctx: &Ctx<'_>| cloud_network::ports::new(ctx, &state.network, "p", &network, owner, &id);
+            let port = by_member(random, &Value::Null, new);
+            let port_id = port.id.clone();
+            state.network.ports.put(port);
+            port_id
+        });
+    let router = state.network.routers.get(&id).unwrap().for_cloud();
+    let gateway = Some(Gateway { network, port: outer.clone(), snat: true });
+    state.network.routers.put(Router { gateway, ..router });
+    cloud_network::placement::schedule(&mut state);
+
+    let mut connected_after = |port: &str, up: bool| {
+        let port = state.network.ports.get(port).unwrap().for_cloud();
+        state.network.ports.put(Port { up, ..port });
+
+        let router = plan(&state, "h1").routers.remove(0);
+        let all = router.interfaces.into_iter().chain(router.gateway.map(|gateway| gateway.interface));
+        BTreeSet::from_iter(all.map(|interface| interface.port))
+    };
+    assert_eq!(connected_after(&inner, false), [other.clone(), outer.clone()].into());
+    assert_eq!(connected_after(&outer, false), [other.clone()].into());
+    assert_eq!(connected_after(&inner, true), [inner.clone(), other.clone()].into());
+    assert_eq!(connected_after(&outer, true), [inner, other, outer].into());
 }
