@@ -34,6 +34,12 @@ pub fn image(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         refusal: None,
     });
     note_machine_type(import, r.str("hw_machine_type"));
+    if r.nonempty("cinder_encryption_key_id").is_some() {
+        import.note(
+            "It is encrypted, and its key is in Barbican, so its disks cannot be read here. At the source, \
+             make a volume of it, and retype that to a plain type.",
+        );
+    }
 
     // Glance shows an image's properties among its own fields. They are always text.
     let is_property = |key: &String| r.nullable(key).is_some();

@@ -136,6 +136,7 @@ fn each_known_loss_is_named() {
         ("flavor", json!({"rxtx_factor": "NaN"}), "refused", "rxtx_factor NaN"),
         ("flavor", json!({"rxtx_factor": "1e999"}), "refused", "rxtx_factor inf"),
         ("image", json!({"hw_machine_type": "pc-q35-rhel9.0.0"}), "note", "pc-q35-rhel9.0.0"),
+        ("image", json!({"cinder_encryption_key_id": id(98)}), "note", "key is in Barbican"),
         ("network", json!({"mtu": 8942}), "note", "MTU is 8942"),
         ("floating-ip", json!({"dns_name": "www", "dns_domain": "example.org."}), "note", "DNS records"),
         ("floating-ip", json!({"dns_name": "a b"}), "note", "without its DNS name"),
