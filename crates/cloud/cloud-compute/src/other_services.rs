@@ -499,6 +499,11 @@ pub fn is_shared(state: &State, volume: &str) -> bool {
     state.volume.volumes.get(volume).is_some_and(|v| v.multiattach)
 }
 
+/// True for a volume of a project that the caller does not see.
+pub fn is_foreign(ctx: &Ctx<'_>, state: &State, volume: &str) -> bool {
+    state.volume.volumes.get(volume).is_some_and(|v| !ctx.caller().sees(&v.project))
+}
+
 /// A disk's image. `None` for a volume that is gone, or has no backend.
 pub fn location(state: &State, d: &Disk) -> Option<Location> {
     match &d.source {

@@ -71,7 +71,8 @@ fn view(ctx: &Ctx<'_>, image: Image) -> api::Image {
         updated: image.updated_at,
         min_disk: image.min_disk,
         min_ram: image.min_ram,
-        size: image.size,
+        // Nova shows 0 for an image that has no bytes yet.
+        size: image.size.or(Some(0)),
         server: metadata.get("instance_uuid").map(server),
         metadata,
     }

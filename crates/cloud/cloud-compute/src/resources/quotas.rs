@@ -73,7 +73,10 @@ pub fn used(all: &Tables, project: &str, user: Option<&str>, name: &str) -> i64 
         "instances" => used.servers as u64,
         "cores" => used.vcpus.into(),
         "ram" => used.ram_mib,
-        "server_groups" => all.groups.totals(GroupsBy::Project(project)).count as u64,
+        "server_groups" => {
+            let groups = all.groups.by(GroupsBy::Project(project));
+            groups.filter(|group| user.is_none_or(|user| group.user == user)).count() as u64
+        }
         _ => 0,
     };
     i64::try_from(n).unwrap_or(i64::MAX)
@@ -189,6 +192,11 @@ pub fn update(
     let known: Vec<&str> = names(ctx).collect();
     input::only(f, &known)?;
 
+    // A project's name or a mistyped id would limit nobody. `default` is a domain, and the key of the class.
+    if project == ALL || state.identity.projects.get(&project).is_none() {
+        return Err(Fault::bad_request(format!("Project ID {project} is not a valid project.")).into());
+    }
+
     if settings.force.map_err(input::refusal)? != Some(true) {
         for name in names(ctx) {
             let now = used(&state.compute, &project, user.as_deref(), name);
@@ -217,7 +225,8 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
         Some(user) => drop(state.compute.quotas.remove(&format!("{project}/{user}"))),
         None => {
             let of_users = format!("{project}/");
-            state.compute.quotas.remove_all(|q| q.of == project || q.of.starts_with(&of_users));
+            let is_of_project = |q: &Quota| q.of == project || q.of.starts_with(&of_users);
+            state.compute.quotas.remove_all(|q| q.of != ALL && is_of_project(q));
         }
     }
 

@@ -202,6 +202,9 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let Some(at) = s.disks.iter().position(|d| d.volume() == Some(id)) else {
         return Err(missing(id).into());
     };
+    if other_services::is_foreign(ctx, state, id) {
+        return Err(Fault::not_found(format!("Volume {id} could not be found.")).into());
+    }
     if at == 0 {
         return Err(Fault::bad_request("Cannot detach a root device volume").into());
     }

@@ -5,7 +5,7 @@
 //! Ceph or a host: [`crate::actions::tasks`] does that after the commit.
 
 use super::mapping::{self, Destination, Mapping};
-use super::{formats, history, view};
+use super::{formats, history, image_volumes, view};
 use crate::actions::tasks::{self, Steps};
 use crate::common::{self, links};
 use crate::guests::guest;
@@ -188,10 +188,17 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     check_no_files(&request.personality)?;
     let size = size_of(ctx, state, &request.flavor)?;
 
-    let min_ram_mib = crate::servers::image_volumes::add(ctx, state, &mut request)?;
-    check_image(&size, &ImageInfo { min_ram_mib, ..ImageInfo::default() }, false)?;
+    if let Some(image) = image_volumes::add(ctx, state, &mut request)? {
+        check_image(&size, &image, false)?;
+    }
 
     let mut disks = mapping::disks(&request)?;
+    if let Some(Mapping { origin: VolumeSource::Image(id), destination: Destination::Volume, .. }) =
+        disks.first()
+    {
+        check_image(&size, &other_services::image(ctx, state, id)?, false)?;
+    }
+
     mapping::check_sizes(&disks, &size)?;
     let ephemeral_gib = if request.skips_ephemeral_disk { 0 } else { size.ephemeral_gib };
     mapping::add_flavor_disks(&mut disks, &Size { ephemeral_gib, ..size.clone() });
@@ -225,7 +232,6 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     let Some(project) = ctx.caller().project() else {
         return Err(Fault::forbidden("The token is for no project.").into());
     };
-    check_metadata(ctx, state, &request.metadata)?;
 
     let key_pair = match (&request.key_name, request.key_pair) {
         (Some(_), Some(_)) => {
@@ -471,6 +477,8 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     let host = match scheduled {
         Ok(host) => host,
         Err(reason) => {
+            check_networks(ctx, state, plan)?;
+
             // As in Nova, the request succeeds. The server exists, is in error, and says why.
             history::end(state, &action, now, Some(reason.clone()));
             server.vm_state = VmState::Error;
@@ -494,6 +502,14 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     steps.push((TaskState::Spawning, Step::Host(power)));
     tasks::begin(state, server.duplicate(), now, steps, plan.is_stopped.then_some(VmState::Stopped), action);
     Ok(server)
+}
+
+/// Refuses wrong networks, ports and security groups for a server that will not get them.
+fn check_networks(ctx: &Ctx<'_>, state: &State, plan: &Plan) -> Result<(), Halt> {
+    let server = Server { id: ctx.new_uuid(), ..plan.template.for_cloud() };
+    let mut scratch = state.clone();
+    other_services::ports_for(ctx, &mut scratch, &server, &plan.networks, &plan.groups).map_err(named)?;
+    Ok(())
 }
 
 /// Fails unless the quotas of project, user and server group allow `count` more servers.
@@ -542,7 +558,14 @@ pub fn create(
     if max_count > 1 && !plan.template.hostname.is_empty() {
         return Err(Fault::bad_request("One hostname cannot be given to several instances.").into());
     }
-    let count = allowed_count(state, &plan, min_count, max_count)?;
+
+    let allowed = check_metadata(ctx, state, &plan.template.metadata)
+        .and_then(|()| allowed_count(state, &plan, min_count, max_count));
+    // As in Nova, what is wrong with the request is named before a quota.
+    if allowed.is_err() {
+        check_networks(ctx, state, &plan)?;
+    }
+    let count = allowed?;
 
     // The response describes only the first server.
     let mut first = None;

@@ -32,7 +32,7 @@ use cloud_api::compute::servers::{
 };
 use cloud_api::compute::service::Topology;
 use cloud_api::{Accepted, NoContent, Parse, Success};
-use cloud_state::compute::{DiskJob, MigrationStatus, Server, Step, TaskState, VmState};
+use cloud_state::compute::{DiskJob, MigrationStatus, Server, Source, Step, TaskState, VmState};
 use cloud_state::{Ctx, Halt, Reply, State, Timestamp, ToChange};
 use host_state::Power;
 use http_core::{Answer, Fault};
@@ -64,14 +64,27 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateServer) -> Result<Su
     Ok(Success::new(ServerResponse { server }))
 }
 
+/// An administrator may have attached another project's volume, which the server's owner must not delete.
+fn spare_foreign_volumes(ctx: &Ctx<'_>, state: &State, s: &mut Server) {
+    for disk in &mut s.disks {
+        if let Source::Volume { volume, dies, .. } = &mut disk.source
+            && other_services::is_foreign(ctx, state, volume)
+        {
+            *dies = false;
+        }
+    }
+}
+
 /// `DELETE /servers/{server_id}`. Everything else that is going on ends, and asking again is no error.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let s = find(ctx, state)?.to_change(ctx, rule::SERVERS_DELETE)?;
+    let mut s = find(ctx, state)?.to_change(ctx, rule::SERVERS_DELETE)?;
     common::check_lock(ctx, &s)?;
     crate::snapshots::restores::check_not_restoring(&s)?;
     snapshot_steps::interrupt(state, ctx.now.into(), &s, Interruption::Deletion)?;
 
     if !s.is_going() {
+        spare_foreign_volumes(ctx, state, &mut s);
+
         let action = history::begin(ctx, state, &s, "delete");
         let mut steps: Steps = vec![(TaskState::Deleting, Step::Host(Power::Gone))];
         let disks = own_disks(&s);
