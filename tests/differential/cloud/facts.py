@@ -14,6 +14,7 @@ ID = re.compile(r"(req-)?[0-9a-f]{8}-?([0-9a-f]{4}-?){3}[0-9a-f]{12}([0-9a-f]{32
 MAC = re.compile(r"fa:16:3e(:[0-9a-f]{2}){3}")
 # Decks choose addresses only at the end of a subnet, and for gateways. Stock allocates the others at random.
 ALLOCATED = re.compile(r"(10\.\d+)\.(?!15\.2(0[012]|10|54)$|0\.[01]$)\d+\.\d+|(fd00:\d+):[0-9a-f:]*:(?!1$)[0-9a-f]+")
+CHOSEN = re.compile(r"10\.\d+\.15\.2(?:0[012]|10|54)\b")
 HOST_NAME = re.compile(r"^host-[0-9a-f-]+")
 ADDRESS_FIELDS = re.compile(r".*/(ip_address|addr|ip|fixed_ip|(floating|fixed|internal)_ip_address)")
 

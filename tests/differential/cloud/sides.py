@@ -17,7 +17,7 @@ from differential.cloud import facts, world
 from differential.cloud.templates import FILE
 from differential.cloud.zed import Zed, settings
 from differential.engine.calls import Answer, Call, Names
-from differential.engine.sides import Side
+from differential.engine.sides import Side, SpoiltByChance
 from harness.cluster import Cluster, read_exports
 from harness.wait import LIMIT_SECONDS, wait_for
 
@@ -235,6 +235,8 @@ class Loligo(Cloud):
         self.held: set[str] = set()
         self.suspended: set[str] = set()
         self.lists: set[tuple[str, str]] = set()
+        # The addresses that the sequence has named so far.
+        self.chosen: set[str] = set()
 
         cluster.kill(*self.DAEMONS)
         for folder in self.STATE:
@@ -250,6 +252,24 @@ class Loligo(Cloud):
         self.held = set()
         self.suspended = set()
         self.lists = set()
+        self.chosen = set()
+
+    def send(self, call: Call, names: Names) -> Answer:
+        """Stock allocates addresses near the start of a pool. Ours may fall on those that the decks choose."""
+        new = set(facts.CHOSEN.findall(str(call.arguments))) - self.chosen
+        if new and (taken := new & self.addresses()):
+            raise SpoiltByChance(f"{taken} were allocated")
+        self.chosen |= new
+
+        answer = super().send(call, names)
+        shown = {value for fact, value in answer.facts.items() if facts.ADDRESS_FIELDS.fullmatch(fact)}
+        if taken := set(filter(facts.CHOSEN.fullmatch, shown)) - self.chosen:
+            raise SpoiltByChance(f"{taken} were allocated")
+        return answer
+
+    def addresses(self) -> set[str]:
+        ports = self.ask("network", "GET", "/ports?fields=fixed_ips")["ports"]
+        return {fixed["ip_address"] for port in ports for fixed in port["fixed_ips"]}
 
     def settle(self, call: Call) -> None:
         service, method = call.operation.split()[:2]
@@ -301,9 +321,10 @@ class Loligo(Cloud):
         things = self.things()
         busy = [thing for thing in things if thing["status"] in self.PASSING or thing.get("OS-EXT-STS:task_state")]
         held = [thing for thing in things if thing["status"] in ("attaching", "detaching")]
+        of_suspended = self.volumes_of_suspended(things)
         if is_of_compute:
             # A client that has begun to attach a volume by itself must also go on by itself.
-            waiting = self.held | self.volumes_of_suspended(things)
+            waiting = self.held | of_suspended
             busy += [volume for volume in held if volume["id"] not in waiting]
         if busy:
             return [f"{thing['name']} is {thing.get('OS-EXT-STS:task_state') or thing['status']}" for thing in busy]
@@ -312,5 +333,6 @@ class Loligo(Cloud):
         if len(self.lists) > 1 and self.things() != things:
             return ["the lists have changed while they were read"]
 
-        self.held = {volume["id"] for volume in held}
+        # The call that resumes a guest must wait for its volumes.
+        self.held = {volume["id"] for volume in held} - of_suspended
         return []

@@ -1,5 +1,6 @@
 """A program under comparison, and how it plays a sequence."""
 
+import contextlib
 import hashlib
 import uuid
 from abc import ABC, abstractmethod
@@ -7,6 +8,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from differential.engine.calls import TIME, Answer, Call, Names, Transcript
+
+# Chance does not spoil so many plays in a row.
+PLAYS_MAX = 4
+
+
+class SpoiltByChance(Exception):
+    """A side has chosen at random a value that the sequence needs for itself. The sequence is played again."""
 
 
 class Side(ABC):
@@ -34,6 +42,13 @@ class Side(ABC):
 
 
 def play(side: Side, calls: Sequence[Call]) -> Transcript:
+    for _ in range(PLAYS_MAX - 1):
+        with contextlib.suppress(SpoiltByChance):
+            return play_once(side, calls)
+    return play_once(side, calls)
+
+
+def play_once(side: Side, calls: Sequence[Call]) -> Transcript:
     names = Names(side.begin(), side.absent)
     try:
         return [play_call(side, call, names) for call in calls]

@@ -9,6 +9,7 @@ from differential.cloud.sides import Loligo
 from differential.cloud.verdicts import ORACLE, may_show
 from differential.engine import known, recorded
 from differential.engine.calls import Answer, Call, ref
+from differential.engine.sides import play
 from harness.built import IS_LONG, ROOT
 
 
@@ -77,6 +78,26 @@ def test_an_interface_of_only_one_side_hides_the_binding_of_a_floating_ip_but_no
 
     verdict = tester.campaign(None).verdict(recording, [Answer("409"), Answer("201"), Answer("404")])
     assert verdict.compared == [0, 1]
+
+
+def test_a_sequence_is_played_again_if_it_has_got_a_chosen_address_by_chance(ours, monkeypatch):
+    spoilers = ["10.1.15.200"]
+    restore = ours.restore
+
+    def restore_and_spoil():
+        restore()
+        if spoilers:
+            port = {"network_id": ours.given["network_a.id"], "fixed_ips": [{"ip_address": spoilers.pop()}]}
+            ours.ask("network", "POST", "/ports", {"port": port})
+
+    monkeypatch.setattr(ours, "restore", restore_and_spoil)
+    port = {"network_id": ref("network_a.id"), "fixed_ips": [{"ip_address": "10.1.15.200"}]}
+    [answer] = play(ours, [Call("network POST /ports", "member_a", {"path": "/ports", "body": {"port": port}})])
+    assert answer.outcome == "201"
+
+    spoilers.append("10.1.15.254")
+    [answer] = play(ours, [Call("network GET /ports", "admin", {"path": "/ports"})])
+    assert "10.1.15.254" not in answer.facts.values()
 
 
 def test_each_route_that_both_have_is_drawn(ours):
