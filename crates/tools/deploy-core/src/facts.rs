@@ -10,6 +10,9 @@ use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The CRUSH rule by which `apply` keeps replicas on the disks of one host, until the cluster has grown.
+pub const SINGLE_HOST_RULE: &str = "single_host";
+
 /// The package on a host, compared with the program that deploys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Package {
@@ -202,6 +205,9 @@ pub struct Cluster {
     /// The text of the last `cluster.toml` that was applied to its end.
     #[serde(default)]
     pub applied_file: Option<String>,
+    /// It has the CRUSH rule [`SINGLE_HOST_RULE`].
+    #[serde(default)]
+    pub has_single_host_rule: bool,
 }
 
 #[derive(Clone, Debug, Default)]

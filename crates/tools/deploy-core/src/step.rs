@@ -140,6 +140,10 @@ pub enum Step {
     DropOsd(u32),
     /// Gives an OSD the weight of its size, and marks it in.
     Weigh(u32),
+    /// Lets pools with the default rule keep their replicas on different OSDs of one host.
+    AllowSingleHost,
+    /// Takes that back for the pools whose replicas fit on so many hosts.
+    SpreadOverHosts(usize),
     /// Takes an empty host out of CRUSH.
     DropBucket(String),
     /// Renames a host in CRUSH.
@@ -357,6 +361,8 @@ impl fmt::Display for Step {
             Step::JoinMon(name, ip) => write!(f, "add mon.{name} at {ip}"),
             Step::DropMon(name) => write!(f, "remove mon.{name} from the cluster"),
             Step::GatherKeys => write!(f, "gather keys"),
+            Step::AllowSingleHost => write!(f, "keep replicas on different disks of the single host"),
+            Step::SpreadOverHosts(_) => write!(f, "spread the replicas over the hosts"),
             Step::Zap(path) => write!(f, "wipe {path}"),
             Step::RequireHypervisor => write!(f, "install libvirt and QEMU"),
             Step::RequireLuks => write!(f, "see to cryptsetup and dm-crypt"),

@@ -2,6 +2,7 @@
 
 use super::flags::flag_names;
 use super::mixed::mixed_pools;
+use super::spread::unspread_pools;
 use crate::state::View;
 use mgr_core::pgmap::PgMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -252,6 +253,12 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
     }
 
     if v.cfg.settings.flag("mon_warn_on_pool_no_redundancy") {
+        let unspread = unspread_pools(v);
+        if !unspread.is_empty() {
+            let text = format!("{} pool(s) can keep all replicas of an object on one host", unspread.len());
+            b.add("POOL_REPLICAS_SHARE_HOST", HealthStatus::Warn, text, unspread.len(), unspread);
+        }
+
         let thin: Vec<String> = m
             .pools
             .iter()

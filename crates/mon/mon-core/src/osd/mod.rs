@@ -23,6 +23,7 @@ pub(crate) mod releases;
 mod remove_snaps;
 mod reports;
 mod silence;
+mod spread;
 mod stalls;
 mod state;
 mod temps;

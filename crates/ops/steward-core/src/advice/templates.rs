@@ -99,6 +99,10 @@ pub fn for_check(code: &str) -> &'static str {
         "POOL_NO_REDUNDANCY" => {
             "One failed disk loses this pool. Give it copies: `ceph osd pool set POOL size 3`."
         }
+        "POOL_REPLICAS_SHARE_HOST" => {
+            "One failed host can lose this pool. Run `ceph osd crush rule create-replicated by-host default \
+             host`, and then `ceph osd pool set POOL crush_rule by-host`."
+        }
         "POOL_MIXED_OSDS" => "Give the pool a CRUSH rule that reaches only stock's OSDs, or only loligo's.",
         "POOL_TOO_FEW_PGS" | "POOL_TOO_MANY_PGS" | "TOO_FEW_PGS" | "TOO_MANY_PGS" => {
             "`ceph osd pool autoscale-status` has better numbers. To follow them: `ceph osd pool set POOL \

@@ -87,6 +87,7 @@ impl Planner<'_> {
 
         spec.hosts.iter().try_for_each(|(name, host)| self.grow(name, host))?;
         self.check_shared_drives(spec)?;
+        self.allow_single_host(spec)?;
         self.propose_osds(spec)?;
         self.gateways(spec)?;
 
@@ -102,6 +103,7 @@ impl Planner<'_> {
         // A restore brings the NFS cluster back with its former address, so the file's comes after that.
         self.nfs(spec)?;
         self.shrink(spec)?;
+        self.spread_over_hosts(spec)?;
         self.publish_mons()?;
         spec.vlan_ranges.iter().for_each(|ranges| self.local(Stage::SetVlanRanges(ranges.clone())));
         spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
@@ -113,36 +115,6 @@ impl Planner<'_> {
 
         self.keep_file(spec)?;
         self.at_monitor(Step::Health)
-    }
-
-    /// Names a file with too few hosts for a pool to take writes. It is refused only if the plan itself would
-    /// wait for ever, and `ceph.conf` can still shape the first CRUSH rule.
-    fn check_replica_hosts(&mut self, spec: &Spec, is_new: bool) -> Result<(), Failure> {
-        let conf = self.conf()?;
-        let number = |key: &str| conf.get("mon", key)?.parse::<usize>().ok();
-        let size = number("osd_pool_default_size").unwrap_or(3);
-        let min_size = number("osd_pool_default_min_size").filter(|min| *min > 0).unwrap_or(size - size / 2);
-        let needed = min_size.min(size);
-
-        let is_by_osd = number("osd_crush_chooseleaf_type") == Some(0)
-            || self.world.cluster().is_some_and(|cluster| !cluster.osd_domain_pools.is_empty());
-        let hosts: Vec<_> = spec.hosts.iter().filter(|(_, host)| !host.osds.is_empty()).collect();
-        let Some((name, _)) = hosts.first().filter(|_| hosts.len() < needed && !is_by_osd) else {
-            return Ok(());
-        };
-
-        let why = format!(
-            "a pool of the default size takes no writes until {needed} hosts have OSDs, and the file has {}",
-            hosts.len()
-        );
-        if is_new && !spec.initial.images.is_empty() {
-            let next = "add hosts, or allow replicas on one host: run `loligo deploy new` with the monitors' \
-                        hosts, and add `osd_crush_chooseleaf_type = 0` to ceph.conf";
-            return Err(Failure::new(why, next));
-        }
-
-        self.warn(name, format!("{why}: see \"Deploy on a single host\" in docs/operate/planning.md"));
-        Ok(())
     }
 
     /// Returns each host that serves the page, with its address.

@@ -7,7 +7,7 @@ use super::line::Line;
 use super::planner::Planner;
 use crate::disks::Disks;
 use crate::erasure::{FailureDomain, data_pool};
-use crate::facts::Host;
+use crate::facts::{Host, SINGLE_HOST_RULE};
 use crate::failure::Failure;
 use crate::path_info::{OsdPaths, PathKind};
 use crate::reserved::of_daemons;
@@ -73,6 +73,11 @@ impl<'w> Planner<'w> {
             all.push(OsdDomain { what, device_class: pool.device_class.clone(), is_new: false });
         }
 
+        if self.has_single_host_rule() {
+            let what = format!("the CRUSH rule {SINGLE_HOST_RULE}");
+            all.push(OsdDomain { what, device_class: None, is_new: false });
+        }
+
         let conf = self.conf()?;
         let has_copies = conf.get("mon", "osd_pool_default_size") != Some("1");
         if has_copies && conf.get("mon", "osd_crush_chooseleaf_type") == Some("0") {
@@ -113,6 +118,11 @@ impl<'w> Planner<'w> {
         }
 
         drives
+    }
+
+    /// True if several OSDs of a host will have their data on one drive.
+    pub(super) fn shares_a_drive(&self, host: &Host, desired: &HostSpec) -> bool {
+        self.drives(host, desired).values().any(|drive| drive.classes.len() > 1)
     }
 
     /// Refuses a file that would let copies share a drive. Where they can already, it only warns.

@@ -14,6 +14,7 @@ mod osds;
 mod planner;
 mod proxy;
 mod reboot;
+mod replicas;
 mod shutdown;
 mod steward;
 mod upgrade;

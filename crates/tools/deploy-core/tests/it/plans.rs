@@ -6,6 +6,7 @@ mod drives;
 mod iscsi;
 mod osds;
 mod outlook;
+mod replicas;
 mod shutdown;
 
 use deploy_core::conf::Conf;
@@ -950,7 +951,7 @@ fn too_few_hosts_for_the_replicas_are_named_before_anything_waits() {
     const CAUSE: &str = "takes no writes";
 
     let refused = apply(&bare(), &format!("{IMAGE}{ONE}"));
-    has_in_order(&refused, &["refused", CAUSE, "osd_crush_chooseleaf_type = 0"]);
+    has_in_order(&refused, &["refused", CAUSE, "three disks"]);
 
     // Without an image nothing waits, and more hosts may follow.
     has_in_order(&apply(&bare(), ONE), &["a: install", CAUSE]);

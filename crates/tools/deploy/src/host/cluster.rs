@@ -5,7 +5,7 @@ use super::units;
 use crate::package::THIS_PROGRAM;
 use crate::wire::Level;
 use anyhow::{Context, ensure};
-use deploy_core::facts::{Cluster, ConfigEntry, Osd, OsdDomainPool};
+use deploy_core::facts::{Cluster, ConfigEntry, Osd, OsdDomainPool, SINGLE_HOST_RULE};
 use deploy_core::reserved::MEMORY_OPTIONS;
 use deploy_core::{Daemon, Failure, Step};
 use serde_json::Value;
@@ -107,7 +107,7 @@ impl Ceph {
         system::read_output(&self.line(words))
     }
 
-    fn json(&self, words: &[&str]) -> anyhow::Result<Value> {
+    pub fn json(&self, words: &[&str]) -> anyhow::Result<Value> {
         Ok(serde_json::from_str(&self.query(&[words, &["--format=json"]].concat())?)?)
     }
 
@@ -148,8 +148,10 @@ impl Ceph {
             ConfigEntry { section, mask, name, value }
         };
 
+        let rules = self.json(&["osd", "crush", "rule", "dump"])?;
         Ok(Cluster {
-            osd_domain_pools: osd_domain_pools(&osds, &self.json(&["osd", "crush", "rule", "dump"])?),
+            osd_domain_pools: osd_domain_pools(&osds, &rules),
+            has_single_host_rule: list(&rules).iter().any(|rule| rule["rule_name"] == SINGLE_HOST_RULE),
             memory_options: list(&config)
                 .iter()
                 .map(entry)

@@ -26,6 +26,7 @@ mod prepare;
 mod proxy;
 mod reboot;
 mod records;
+mod replicas;
 mod secrets;
 mod setup;
 mod shared_address;
@@ -90,6 +91,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::DropMon(name) => Ceph::admin()?.drop_mon(name)?,
         Step::GatherKeys => given = mon::gather_keys()?,
         Step::Zap(path) => osd::zap(path)?,
+        Step::AllowSingleHost => replicas::allow_single_host(&Ceph::admin()?)?,
+        Step::SpreadOverHosts(hosts) => replicas::spread(&Ceph::admin()?, *hosts)?,
         Step::RequireHypervisor => cloud::require_hypervisor()?,
         Step::RequireLuks => luks::equip_host()?,
         Step::Prepare { disks, share, id, fs_type } => {
