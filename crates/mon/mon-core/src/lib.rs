@@ -61,6 +61,7 @@ pub use event::{
     LogLevel, MemberReport, MonEffect, MonEvent, OldClient, Peer, QuorumInfo, Role, SessionId, StoreState,
     Unproposed,
 };
+pub use mgr::commands::BUILT_IN_MODULES;
 pub use mkfs::{MkfsConfig, mkfs, mkfs_at};
 pub use mon::injection::{InjectError, StoredMonMap};
 pub use rebuild::{MapSegment, RebuildConfig, RebuildError, Rebuilt, rebuild, stock_caps};

@@ -72,8 +72,8 @@ pub struct Survey {
     pub daemons: Vec<StockDaemon>,
     /// What would make a takeover fail here.
     pub obstacles: Vec<Failure>,
-    /// Options that only the private `config` of a daemon of cephadm has. loligo's daemons do not read it.
-    pub private_options: Vec<String>,
+    /// The text of its `/etc/ceph/ceph.conf`, which is the only file that loligo's daemons read.
+    pub conf: Option<String>,
     /// Its `ceph.conf` is a link into Proxmox's file system.
     pub has_proxmox_conf: bool,
     /// The findings at the paths that were asked for.

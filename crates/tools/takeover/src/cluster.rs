@@ -2,15 +2,16 @@
 
 use anyhow::{Context, anyhow};
 use bytes::Bytes;
+use deploy_core::takeover::Kind;
 use monc::{Answer, Login, TellClient};
 use rados::{Conf, Errno, Local, Pool, Rados};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use types::osdmap::OsdMap;
-use types::{EntityType, PoolId};
+use types::{EntityType, OsdId, PoolId};
 
 /// A command without an answer for so long has failed. A repeated run asks again.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
@@ -55,6 +56,25 @@ impl Cluster {
     pub async fn mon_json<T: DeserializeOwned>(&self, mut command: Value) -> anyhow::Result<T> {
         command["format"] = "json".into();
         let output = self.mon(command.clone()).await?;
+        parsed(&command, &output)
+    }
+
+    /// Asks one daemon for JSON, as `ceph tell` does. Of the managers, only the active one answers.
+    pub async fn tell_json<T: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        id: &str,
+        prefix: &str,
+    ) -> anyhow::Result<T> {
+        let command = json!({"prefix": prefix, "format": "json"});
+        let text = command.to_string();
+        let input = Bytes::new();
+        let output = match kind {
+            Kind::Mon => checked(&command, self.teller.monitor(id, text, input)).await?,
+            Kind::Mgr => checked(&command, self.teller.manager(Some(id), text, input)).await?,
+            Kind::Osd => checked(&command, self.teller.osd(OsdId(id.parse()?), text, input)).await?,
+            Kind::Mds => checked(&command, self.teller.mds(id, text, input)).await?,
+        };
         parsed(&command, &output)
     }
 

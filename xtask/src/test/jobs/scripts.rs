@@ -263,6 +263,7 @@ pub const SCRIPTS: &[Row] = &[
     ("takeover/from16", "tools mon osd fs client", 240, 1.0),
     ("takeover/from18", "tools mon osd fs client", 240, 1.0),
     ("takeover/from20", "tools mon osd fs client", 240, 1.0),
+    ("takeover/options", "tools mon osd", 60, 0.8),
     ("takeover/roll_back", "tools mon osd fs client", 240, 1.0),
     ("tools/container", "tools gateway", 60, 0.6),
     ("tools/daemons", "tools ops cloud host fs gateway web client", 45, 0.3),

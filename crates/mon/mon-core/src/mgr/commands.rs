@@ -29,7 +29,7 @@ const RELEASE: u32 = 16;
 
 /// Modules of stock's manager whose work is done here while the role is the monitors' own; programs turn them
 /// on before they use them.
-const OURS: [&str; 10] = [
+pub const BUILT_IN_MODULES: [&str; 10] = [
     "balancer",
     "crash",
     "iostat",
@@ -141,7 +141,7 @@ fn services(v: &View, a: &CommandRequest) -> Answer {
 fn always_on(external: bool, m: &MgrMap) -> BTreeSet<String> {
     match external {
         true => m.always_on_modules.get(&RELEASE).cloned().unwrap_or_default(),
-        false => OURS.map(str::to_owned).into(),
+        false => BUILT_IN_MODULES.map(str::to_owned).into(),
     }
 }
 

@@ -6,6 +6,7 @@ mod copies;
 mod file_systems;
 mod images;
 mod model;
+mod options;
 mod pools;
 mod settings;
 mod survey;

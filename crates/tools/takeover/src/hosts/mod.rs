@@ -2,10 +2,11 @@
 //!
 //! Ceph's daemons are stopped and put aside, but their programs and data are never changed.
 
-mod balancer;
 mod inventory;
 mod mdss;
+mod modules;
 mod monitors;
+mod options;
 mod orchestrator;
 mod osds;
 mod sessions;
@@ -75,7 +76,7 @@ impl Hosts<'_> {
     /// Installs the package, so that `loligo deploy` can manage the hosts. From the next start on, an OSD
     /// moves under the bucket that has its host's name.
     pub async fn hand_over(&self, cluster: &Cluster) -> anyhow::Result<()> {
-        balancer::keep_running(cluster).await?;
+        modules::carry_over(cluster, self.folder).await?;
 
         let sessions = self.sessions();
         let inventory = Inventory::of(cluster).await?;

@@ -9,6 +9,7 @@
 //! because somebody may have started them meanwhile.
 
 use super::inventory::{Inventory, hosts_of, minimal_conf};
+use super::modules;
 use super::sessions::{Located, Sessions, error_of};
 use crate::cluster::Cluster;
 use crate::folder::Folder;
@@ -45,7 +46,7 @@ struct Conversion {
 pub async fn replace(conf: &Conf, sessions: &Sessions, folder: &Folder) -> anyhow::Result<()> {
     let mut plan = match folder.load(RECORD)? {
         Some(plan) => plan,
-        None => prepare(conf, sessions).await?,
+        None => prepare(conf, sessions, folder).await?,
     };
 
     // This also connects to all hosts before a monitor stops.
@@ -65,8 +66,10 @@ pub async fn replace(conf: &Conf, sessions: &Sessions, folder: &Folder) -> anyho
     switch(sessions, &plan).await
 }
 
-async fn prepare(conf: &Conf, sessions: &Sessions) -> anyhow::Result<Plan> {
+async fn prepare(conf: &Conf, sessions: &Sessions, folder: &Folder) -> anyhow::Result<Plan> {
     let cluster = Cluster::connect(conf).await?;
+    modules::remember(&cluster, folder).await?;
+
     let inventory = Inventory::of(&cluster).await?;
     let (mons, old_mons) = inventory.divide(Kind::Mon, inventory.locate(sessions, Kind::Mon).await?)?;
     let (managers, old_managers) =

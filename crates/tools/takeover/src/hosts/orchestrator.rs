@@ -1,26 +1,17 @@
 //! cephadm's module in the manager. It would make OSDs of Ceph on blank disks, and replace stopped daemons.
 
+use super::modules::MgrMap;
 use crate::cluster::Cluster;
 use crate::folder::Folder;
 use runtime::say::aside;
-use serde::Deserialize;
 use serde_json::json;
 
 pub const MODULE: &str = "cephadm";
 /// It exists if the takeover has disabled the module.
 const RECORD: &str = "hosts-orchestrator";
 
-/// The managers' optional modules that are enabled.
-pub async fn enabled_modules(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
-    #[derive(Deserialize)]
-    struct MgrMap {
-        modules: Vec<String>,
-    }
-    Ok(cluster.mon_json::<MgrMap>(json!({"prefix": "mgr dump"})).await?.modules)
-}
-
 pub async fn disable(cluster: &Cluster, folder: &Folder) -> anyhow::Result<()> {
-    if enabled_modules(cluster).await?.iter().any(|module| module == MODULE) {
+    if MgrMap::of(cluster).await?.modules.iter().any(|module| module == MODULE) {
         aside("Disabling the manager's module cephadm");
         folder.save(RECORD, &MODULE)?;
         cluster.mon(json!({"prefix": "mgr module disable", "module": MODULE})).await?;

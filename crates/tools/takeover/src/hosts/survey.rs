@@ -1,9 +1,10 @@
 //! What would keep the daemons from being replaced, and what is different afterwards.
 
 use super::inventory::{Inventory, NOT_FOUND};
-use super::orchestrator::{self, enabled_modules};
+use super::modules::MgrMap;
 use super::osds::path_of;
 use super::sessions::Sessions;
+use super::{options, orchestrator};
 use crate::cluster::Cluster;
 use deploy_core::Failure;
 use deploy_core::disks::Disks;
@@ -11,7 +12,7 @@ use deploy_core::path_info::{OsdPaths, PathInfo};
 use deploy_core::takeover::{Kind, MonStore, Survey, Task};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use takeover_core::{Finding, NewOsd};
 
 fn refusal(subject: impl Into<String>, failure: &Failure) -> Finding {
@@ -35,12 +36,14 @@ pub async fn survey(
     }
 
     let mut findings = Vec::new();
+    let mut confs = BTreeMap::new();
     for (host, survey) in hosts.iter().zip(join_all(calls).await) {
         match survey {
             Ok(survey) => {
                 findings.extend(of_host(host, &survey, &inventory));
                 findings.extend(of_new_osds(host, &survey, osds));
                 findings.extend(of_stores(sessions, host, &survey, &inventory).await);
+                confs.extend(survey.conf.map(|text| (host.clone(), text)));
             }
             Err(failure) => findings.push(refusal(format!("host {host}"), &failure)),
         }
@@ -50,7 +53,13 @@ pub async fn survey(
         let subject = format!("{}.{}", member.kind.name(), member.id);
         findings.push(Finding::refusal(subject, "It has reported no host. Start it, or remove it."));
     }
-    findings.extend(of_cluster(cluster).await?);
+
+    let managers = MgrMap::of(cluster).await?;
+    findings.extend(of_cluster(cluster, &managers).await?);
+    // A daemon that is down would not answer for minutes.
+    if !findings.iter().any(Finding::is_refusal) {
+        findings.extend(options::compare(cluster, &inventory, &managers, &confs).await?);
+    }
 
     // Each monitor's store names the same options.
     Ok(Vec::from_iter(BTreeSet::from_iter(findings)))
@@ -65,17 +74,9 @@ fn of_host(host: &str, survey: &Survey, inventory: &Inventory) -> Vec<Finding> {
         let text = format!("ssh reaches a machine whose `hostname -s` is {name}. The names must agree.");
         findings.push(Finding::refusal(&subject, text));
     }
-    if !survey.private_options.is_empty() {
-        let text = format!(
-            "cephadm's daemons have these options in their files `config`, which loligo's do not read: {}. \
-             Set those that you need with `ceph config set`.",
-            survey.private_options.join(", ")
-        );
-        findings.push(Finding::note(&subject, text));
-    }
     if survey.has_proxmox_conf {
         let text = "Its ceph.conf is Proxmox's. Proxmox's guests keep their disks, but its pages and `pveceph` can \
-                    no longer make monitors or OSDs, or show an OSD's details. `loligo deploy config push` \
+                    no longer make monitors or OSDs, or show an OSD's volumes. `loligo deploy config push` \
                     replaces the link /etc/ceph/ceph.conf with a file, so make each later change of the \
                     monitors in /etc/pve/ceph.conf, too.";
         findings.push(Finding::note(&subject, text));
@@ -147,17 +148,13 @@ async fn of_stores(sessions: &Sessions, host: &str, survey: &Survey, inventory: 
     findings
 }
 
-async fn of_cluster(cluster: &Cluster) -> anyhow::Result<Vec<Finding>> {
+async fn of_cluster(cluster: &Cluster, managers: &MgrMap) -> anyhow::Result<Vec<Finding>> {
     let mut findings = Vec::new();
-    let modules = enabled_modules(cluster).await?;
-    if modules.iter().any(|module| module == orchestrator::MODULE) {
+    if managers.modules.iter().any(|module| module == orchestrator::MODULE) {
         let text = "Its module is disabled first, so `ceph orch` stops working. Its other containers run on.";
         findings.push(Finding::note("cephadm", text));
     }
-    if !modules.is_empty() {
-        let text = format!("They stop for good, and with them the modules {}.", modules.join(", "));
-        findings.push(Finding::note("managers", text));
-    }
+    findings.extend(managers.finding());
 
     let health: Value = cluster.mon_json(json!({"prefix": "health"})).await?;
     let has = |check: &str| health["checks"].get(check).is_some();

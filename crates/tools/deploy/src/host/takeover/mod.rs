@@ -74,11 +74,11 @@ fn survey(fsid: &str, paths: &[String]) -> anyhow::Result<Survey> {
         folder.bytes = room_in(Path::new(&folder.real))?;
     }
 
-    let private_options = stock::private_options(&daemons, &setup::conf_text()?.unwrap_or_default())?;
+    let conf = setup::conf_text()?;
     let has_proxmox_conf =
         std::fs::read_link("/etc/ceph/ceph.conf").is_ok_and(|to| to.starts_with("/etc/pve"));
     let hostname = runtime::short_host();
-    Ok(Survey { hostname, package, daemons, obstacles, private_options, has_proxmox_conf, paths })
+    Ok(Survey { hostname, package, daemons, obstacles, conf, has_proxmox_conf, paths })
 }
 
 /// What an OSD in this folder can store. Its file takes the whole file system only if that is mounted here.

@@ -5,11 +5,9 @@ use crate::host::{devices, units};
 use anyhow::{Context, ensure};
 use deploy_core::Failure;
 use deploy_core::takeover::{Kind, StockDaemon};
-use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use types::conf::ConfFile;
 
 /// False once the daemon is retired, or loligo's has its folder.
 pub fn is_there(daemon: &StockDaemon) -> bool {
@@ -35,31 +33,6 @@ pub fn find(fsid: &str) -> Vec<StockDaemon> {
     }
     found.retain(is_there);
     found
-}
-
-/// The names of the options that cephadm's daemons get from their own files, and not from `host_conf`.
-pub fn private_options(daemons: &[StockDaemon], host_conf: &str) -> anyhow::Result<Vec<String>> {
-    // The takeover writes these two where they are missing.
-    const MINIMAL: [&str; 2] = ["fsid", "mon_host"];
-    let shared = ConfFile::parse(host_conf)?;
-
-    let mut names = BTreeSet::new();
-    for daemon in daemons.iter().filter(|daemon| daemon.cephadm_fsid.is_some()) {
-        let path = daemon.home() + "/config";
-        if !exists(&path) {
-            continue;
-        }
-
-        let own = ConfFile::parse(&read_trimmed(&path)?).with_context(|| format!("cannot read {path}"))?;
-        let kind = daemon.kind.name();
-        let differs = |key: &&String| {
-            own.get(kind, &daemon.id, key)
-                .is_some_and(|value| shared.get(kind, &daemon.id, key) != Some(value))
-        };
-        names.extend(own.sections.values().flat_map(|section| section.keys()).filter(differs).cloned());
-    }
-
-    Ok(names.into_iter().filter(|name| !MINIMAL.contains(&name.as_str())).collect())
 }
 
 fn has_property(daemon: &StockDaemon, name: &str, value: &str) -> anyhow::Result<bool> {
