@@ -51,6 +51,13 @@ pub struct VolumeRequest {
 /// An image that the caller may use.
 pub fn image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<ImageInfo, Halt> {
     let disk = image::disk(ctx, state, id)?;
+
+    // Its bytes are those of another cloud's encrypted volume, so no guest can start from them.
+    if disk.metadata.get("cinder_encryption_key_id").is_some_and(|key| !key.is_empty()) {
+        let reason = "Direct booting of an image uploaded from an encrypted volume is unsupported.";
+        return Err(Fault::bad_request(format!("Image {id} is unacceptable: {reason}")).into());
+    }
+
     let ram = disk.metadata.get("min_ram").and_then(|n| n.parse().ok()).unwrap_or(0);
     Ok(ImageInfo { min_disk_gib: disk.min_disk, min_ram_mib: ram, bytes: disk.bytes })
 }

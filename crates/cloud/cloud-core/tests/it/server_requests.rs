@@ -244,3 +244,14 @@ fn an_image_without_bytes_has_the_size_0() {
         call(&mut Scene::default(), "member", "GET@35 /compute/v2.1/images/$queued", Value::Null, 200);
     assert_eq!(image["image"]["OS-EXT-IMG-SIZE:size"], 0);
 }
+
+#[test]
+fn an_image_of_an_encrypted_volume_replaces_no_root_disk() {
+    let scene = &mut Scene::default();
+    let key = "6d0e3b0a-5f0b-4c57-9d5e-0c1f6a2b7e11";
+    let patch = json!([{"op": "add", "path": "/cinder_encryption_key_id", "value": key}]);
+    call(scene, "member", "PATCH /image/v2/images/$images", patch, 200);
+
+    act(scene, "$servers", json!({"rebuild": {"imageRef": "$images"}}), 400);
+    request_server(scene, 94, json!({}), 400);
+}
