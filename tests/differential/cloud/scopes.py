@@ -27,6 +27,13 @@ def history_of(call: Call) -> tuple[str, ...]:
     return tuple(f"history/{name}/" for name in sorted(named(call)) if re.fullmatch(r"server\d+", name))
 
 
+def with_whole_list(call: Call) -> Call:
+    """A page names only its marker, but may show any other thing of its service."""
+    if "marker" not in call.arguments.get("query", {}):
+        return call
+    return replace(call, uses=(*call.uses, f"{call.operation.split()[0]}/"))
+
+
 def narrowed(call: Call) -> Call:
     if not OF_SERVERS_OR_PORTS.fullmatch(call.operation):
         return call

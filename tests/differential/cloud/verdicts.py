@@ -6,6 +6,7 @@
 | `after=OPERATION` | an earlier success that has changed something which the call uses |
 | `history=OPERATION;OPERATION;` | all of those, in their order |
 | `earlier=TRAIT` | a trait of one of those |
+| `foreign=none` | we refuse the call, or neither it nor the fact names a thing of another project |
 
 Some calls are answered alike, but leave different states. An entry with `fact = "later state"` names such a call by its
 outcomes and traits. What the call changes is then no longer compared, as if only one side had accepted it.
@@ -18,7 +19,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from differential.cloud import scopes
+from differential.cloud import owners, scopes
 from differential.cloud.dependencies import with_dependencies
 from differential.cloud.facts import ERROR
 from differential.cloud.side_effects import with_side_effects
@@ -54,7 +55,7 @@ class CloudCampaign(Campaign):
 
 def scoped(recording: Recording) -> list[Call]:
     calls = with_dependencies(with_side_effects(recording.calls), recording.oracles[ORACLE])
-    return [scopes.narrowed(call) for call in calls]
+    return [scopes.with_whole_list(scopes.narrowed(call)) for call in calls]
 
 
 def one_sided(calls: Sequence[Call], ours: Transcript, theirs: Transcript) -> Iterator[Difference]:
@@ -119,4 +120,5 @@ def with_history(difference: Difference, calls: Sequence[Call], theirs: Transcri
     history = [before.operation for before in earlier]
     traits = [*sorted({f"after={operation}" for operation in history}), f"history={''.join(f'{step};' for step in history)}"]
     traits += sorted({f"earlier={trait}" for before in earlier for trait in before.traits})
+    traits.append("foreign=some" if owners.is_foreign(difference, calls, theirs) else "foreign=none")
     return replace(difference, call=replace(call, traits=(*call.traits, *traits)))

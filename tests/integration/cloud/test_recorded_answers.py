@@ -80,6 +80,21 @@ def test_an_interface_of_only_one_side_hides_the_binding_of_a_floating_ip_but_no
     assert verdict.compared == [0, 1]
 
 
+@pytest.mark.parametrize(("volumes_maker", "is_listed"), [("member_a", True), ("member_b", False)])
+def test_an_entry_about_a_servers_volumes_does_not_cover_another_projects(volumes_maker, is_listed):
+    attachment = {"path": ref("server1.id"), "body": {"volumeId": ref("volume2.id")}}
+    calls = [
+        Call("compute POST /servers", "member_a", result="server1"),
+        Call("volume POST /volumes", volumes_maker, result="volume2"),
+        Call("compute POST /servers/{server}/os-volume_attachments", "member_a", attachment),
+    ]
+    refusal = Answer("409", {"error": "Cannot 'attach_volume' instance 1 while it is in vm_state suspended"})
+    recording = recorded.Recording("", calls, {ORACLE: [Answer("202"), Answer("202"), refusal]})
+
+    [difference] = tester.campaign(None).verdict(recording, [Answer("202"), Answer("202"), Answer("200")]).differences
+    assert (known.explain(tester.KNOWN, difference) is not None) == is_listed
+
+
 def test_a_sequence_is_played_again_if_it_has_got_a_chosen_address_by_chance(ours, monkeypatch):
     spoilers = ["10.1.15.200"]
     restore = ours.restore
