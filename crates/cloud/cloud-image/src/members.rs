@@ -43,9 +43,14 @@ fn lost(ctx: &Ctx<'_>) -> Fault {
     Fault::not_found(format!("{member} not found in the member list of the image {image}."))
 }
 
+/// While an image is not shared, its members are kept only for its owner.
+fn has_members_for(ctx: &Ctx<'_>, image: &Image) -> bool {
+    image.visibility == Visibility::Shared || ctx.caller().sees(&image.owner)
+}
+
 fn find_member<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Result<&'s Member, Fault> {
     let member = visible_members(ctx, state, image).into_iter().find(|m| m.project == ctx.param("member_id"));
-    member.ok_or_else(|| lost(ctx))
+    member.filter(|_| has_members_for(ctx, image)).ok_or_else(|| lost(ctx))
 }
 
 /// `GET /v2/images/{image_id}/members`.
@@ -97,7 +102,7 @@ pub fn answer(
 ) -> Result<Success<ImageMember>, Halt> {
     let image = find(ctx, state, ctx.param("image_id"))?;
     let refused = || Fault::forbidden(format!("Not allowed to update members for image {}.", image.id));
-    if is_owner(ctx, image) && !ctx.caller().is_admin() {
+    if (is_owner(ctx, image) && !ctx.caller().is_admin()) || !has_members_for(ctx, image) {
         return Err(refused().into());
     }
 

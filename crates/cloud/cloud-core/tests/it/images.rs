@@ -284,3 +284,26 @@ fn definitions_get_the_prefix_of_a_type_and_private_ones_stay_hidden() {
     assert_eq!(scene.call("stranger", &format!("GET {path}")).value()["namespaces"], json!([]));
     assert_eq!(scene.call("admin", &format!("DELETE {path}/k/objects/k")).status, 403);
 }
+
+#[test]
+fn a_membership_is_out_of_its_members_reach_while_the_image_is_not_shared() {
+    let mut w = World::new(1);
+    let (_, project) = w.user("guest", "member");
+    let guest = w.token("guest", "pw", Some("guest"));
+    let made = w.post("/image/v2/images", json!({"name": "offered"}));
+    let path = format!("/image/v2/images/{}", made["id"].as_str().unwrap());
+    w.post(&format!("{path}/members"), json!({"member": project}));
+
+    let admin = w.admin.clone();
+    let headers =
+        [("x-auth-token", admin.as_str()), ("content-type", "application/openstack-images-v2.1-json-patch")];
+    let membership = format!("{path}/members/{project}");
+    for (visibility, shown, changed) in [("community", 404, 403), ("shared", 200, 200)] {
+        let patch = json!([{"op": "replace", "path": "/visibility", "value": visibility}]);
+        let request = w.request(Patch, &path, &headers, &patch);
+        assert_eq!(w.send(0, request).unwrap().status, 200);
+
+        assert_eq!(w.call(&guest, Get, &membership, Value::Null).status, shown);
+        assert_eq!(w.call(&guest, Put, &membership, json!({"status": "accepted"})).status, changed);
+    }
+}

@@ -162,3 +162,16 @@ fn a_snapshot_keeps_the_image_metadata_of_its_time() {
     let shown = d.giver.ok(&mut d.w, Get, &format!("volumes/{copy}"), Value::Null);
     assert_eq!(shown["volume"]["volume_image_metadata"]["hw_firmware_type"], "uefi");
 }
+
+#[test]
+fn a_filter_by_a_part_of_the_name_shows_the_giver_nothing_of_the_taker() {
+    let mut d = Deal::new();
+    let path = format!("volumes/{}", d.volume);
+    d.giver.ok(&mut d.w, Put, &path, json!({"volume": {"name": "database"}}));
+    let offer = d.offer(false);
+    assert_eq!(d.accept(&offer), 202);
+
+    let list = "volumes?name~=data&all_tenants=1";
+    assert_eq!(d.taker.ok(&mut d.w, Get, list, Value::Null)["volumes"][0]["id"], d.volume);
+    assert_eq!(d.giver.ok(&mut d.w, Get, list, Value::Null)["volumes"], json!([]));
+}
