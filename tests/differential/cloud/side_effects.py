@@ -45,7 +45,12 @@ def with_side_effects(calls: Sequence[Call]) -> list[Call]:
             shelved |= named
 
         services = changed_services(call, has_own_volumes, is_shelved=not named.isdisjoint(shelved))
-        changes = (*call.changes, *(f"{service}/unnamed/" for service in services), *offered_volumes(call))
+        changes = (
+            *call.changes,
+            *(f"{service}/unnamed/" for service in services),
+            *offered_volumes(call),
+            *imported_backups(call),
+        )
         widened.append(replace(call, changes=changes))
     return widened
 
@@ -55,6 +60,13 @@ def offered_volumes(call: Call) -> list[str]:
     if not ENDS_TRANSFER.fullmatch(call.operation):
         return []
     return [scope for scope in call.uses if scope.startswith("volume/volume")]
+
+
+def imported_backups(call: Call) -> list[str]:
+    """The import of a record brings back its backup, which the call does not name."""
+    if call.operation != "volume POST /backups/import_record":
+        return []
+    return [scope for scope in call.uses if re.fullmatch(r"volume/backup\d+/", scope)]
 
 
 def changed_services(call: Call, has_own_volumes: bool, is_shelved: bool) -> Iterator[str]:
