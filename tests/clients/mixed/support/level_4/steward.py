@@ -78,7 +78,7 @@ class Part:
         # A restore takes no name twice.
         copy = f"copy-{time.time_ns()}"
         before = islands()
-        assert LEFT_OUT in said(f"backup restore {self.backup_of('fs:cephfs:/')} --to fs:cephfs:/{copy}", code=0)
+        assert LEFT_OUT in said(f"backup restore {self.backup_of('fs:cephfs:/')} --to fs:cephfs:/{copy}", code=1)
         same(islands(), [*before, ISLAND])
 
         loligo(f"backup restore {self.backup_of('bucket:saved')} --to bucket:{copy}")
