@@ -6,6 +6,7 @@ The hypervisor is a fake, so stock librbd writes and reads the disks in the gues
 
 import json
 import os
+import signal
 import threading
 from contextlib import closing, suppress
 
@@ -480,5 +481,35 @@ def test_an_image_asks_the_guests_agent_to_freeze_and_leaves_no_snapshot_behind(
     wait_for("the RBD snapshots", lambda: len(disk.snapshots()), int(root == "volume" and not must_freeze))
     if root == "local" and not must_freeze:
         assert cloud.ok("GET", f"{cloud.paths['image']}/{image}/file").startswith(b"saved")
+    cloud.ok("DELETE", f"{SERVERS}/{server}")
+    cloud.until("server", server, "gone")
+
+
+def test_a_reset_during_the_freeze_for_an_image_deletes_the_snapshots_of_its_volumes(site, name):
+    cloud = site.cloud
+    described = {"disk_format": "raw", "container_format": "bare", "hw_qemu_guest_agent": "true"}
+    base = cloud.ok("POST", cloud.paths["image"], described)["id"]
+    cloud.ok("PUT", f"{cloud.paths['image']}/{base}/file", bytes(512))
+
+    volume = site.volumes.create(name, imageRef=base)
+    mapping = {"uuid": volume, "source_type": "volume", "destination_type": "volume", "boot_index": 0}
+    new = {"name": name, "flavorRef": "0G", "networks": "none", "block_device_mapping_v2": [mapping]}
+    server = site.post(SERVERS, {"server": new})["server"]["id"]
+    cloud.until("server", server, "ACTIVE")
+
+    agents = [site.cluster.pid(daemon) for daemon in site.cluster.daemons() if daemon.startswith("agent")]
+    for agent in agents:
+        os.kill(agent, signal.SIGSTOP)
+    try:
+        image = site.post(f"{SERVERS}/{server}/action", {"createImage": {"name": name}})["image_id"]
+        assert cloud.find("snapshot", f"snapshot for {name}")["status"] == "creating"
+        site.post(f"{SERVERS}/{server}/action", {"os-resetState": {"state": "active"}})
+    finally:
+        for agent in agents:
+            os.kill(agent, signal.SIGCONT)
+
+    cloud.until("image", image, "gone")
+    cloud.until("snapshot", f"snapshot for {name}", "gone")
+    assert not Disk(site, "volumes", f"volume-{volume}").snapshots()
     cloud.ok("DELETE", f"{SERVERS}/{server}")
     cloud.until("server", server, "gone")

@@ -15,7 +15,7 @@ use cloud_state::compute::{DiskJob, FrozenImage, Hosts, Server, Step, Task};
 use cloud_state::image::Image;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use cloud_state::volume::SnapshotStage::{Freeze, Remove, Take, Thaw};
-use cloud_state::volume::{CopyStatus, SnapshotJob};
+use cloud_state::volume::{CopyStatus, Snapshot, SnapshotJob};
 use cloud_state::{Owned, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -75,8 +75,13 @@ fn discard(state: &mut State, now: Timestamp, server: &Server, image: &str) {
         return;
     }
 
-    for snapshot in volume_snapshots(state, image) {
-        cloud_volume::delete_snapshot_of(state, now, &server.project, &snapshot);
+    for id in volume_snapshots(state, image) {
+        // One that is not taken yet fails with its image. Else it could not be deleted.
+        let untaken = state.volume.snapshots.get(&id).filter(|it| it.status == CopyStatus::Creating);
+        if let Some(snapshot) = untaken.map(Owned::for_cloud) {
+            state.volume.save(Snapshot { status: CopyStatus::Error, is_busy: false, ..snapshot });
+        }
+        cloud_volume::delete_snapshot_of(state, now, &server.project, &id);
     }
     of_servers::delete(state, now, image);
 }
