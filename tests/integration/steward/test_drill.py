@@ -138,3 +138,13 @@ def test_a_named_server_without_a_backup_fails(site, tmp_path):
     loligo("schedule add bare drill server:web --store empty", *NEVER)
     loligo_refuses(1, "the store has no backup of it", "schedule run bare")
     loligo_refuses(1, "a drill is for servers", "schedule add wrong drill records --store here", *NEVER)
+
+
+def test_a_drill_whose_servers_have_no_backups_warns_that_it_has_restored_nothing(site, tmp_path):
+    Store(tmp_path / "store", tmp_path / "key").backup("store add new")
+    loligo("schedule add early drill cloud --store new", *NEVER)
+    assert "has no backup yet" in loligo("schedule run early")
+
+    [line] = wait_until("the warning", lambda: site.cluster.health_checks().get("SCHEDULE_EMPTY"))
+    assert line.startswith("early found nothing to restore")
+    loligo("schedule remove early")

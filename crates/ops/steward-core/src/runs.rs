@@ -161,7 +161,11 @@ impl Runs {
         let empty = self.last.as_ref().filter(|(_, outcome)| outcome.is_empty(schedule.job));
         let empty = empty.map(|(at, _)| {
             let selectors = Vec::from_iter(schedule.select.iter().map(ToString::to_string)).join(" ");
-            ("SCHEDULE_EMPTY", format!("found nothing to save at {}: it selects {selectors}", timestamp(*at)))
+            let verb = schedule.job.verb();
+            (
+                "SCHEDULE_EMPTY",
+                format!("found nothing to {verb} at {}: it selects {selectors}", timestamp(*at)),
+            )
         });
 
         let all = [failed, empty, stalled, overdue, missed].into_iter().flatten();

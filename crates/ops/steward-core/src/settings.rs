@@ -254,6 +254,13 @@ pub enum Job {
     Drill,
 }
 
+impl Job {
+    /// What it does to the items that it selects, as in "nothing to save".
+    pub fn verb(self) -> &'static str {
+        if self == Job::Drill { "restore" } else { "save" }
+    }
+}
+
 /// A job with its times.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]

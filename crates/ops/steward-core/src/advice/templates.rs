@@ -217,8 +217,8 @@ pub fn for_check(code: &str) -> &'static str {
              page on recovery says. If there were none: `ceph config-key rm steward/rebuilt`."
         }
         "SCHEDULE_EMPTY" => {
-            "Nothing is saved. Correct what the schedule selects, or tag the servers. Then run it again: `loligo \
-             schedule run NAME`."
+            "The run has done nothing. Correct what the schedule selects, or tag the servers. For a drill, back \
+             them up into its store. Then run it again: `loligo schedule run NAME`."
         }
         "VERIFY_OVERDUE" => {
             "Nobody knows whether its backups can be restored. Check that the store can be reached, and verify \

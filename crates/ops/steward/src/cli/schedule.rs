@@ -187,7 +187,7 @@ async fn run_now(cluster: &Cluster, name: &str, output: Output) -> anyhow::Resul
             Some(runs) if runs.running.is_none() || runs.request.is_none() => {
                 let (_, outcome) = runs.last.as_ref().context("it has not run")?;
                 if outcome.is_empty(job) {
-                    say::aside("warning: the schedule has found nothing to save");
+                    say::aside(&format!("warning: the schedule has found nothing to {}", job.verb()));
                 }
                 return print_outcome(outcome, output);
             }
