@@ -161,6 +161,18 @@ def test_a_member_gets_back_no_address_outside_the_pools_of_a_shared_network(sit
     assert address["ip_address"] != "10.3.0.1"
 
 
+def test_a_port_that_was_cleared_and_attached_again_is_one_card(site, project):
+    server = project.server(networks=[{"uuid": project.names["network_a.id"]}])
+    [card] = observe.see_server(site, server).cards
+    site.ask("network", "PUT", f"/ports/{card.id}", {"port": {"device_id": ""}}, "member_a")
+    site.ask("compute", "POST", f"/servers/{server}/os-interface", {"interfaceAttachment": {"port_id": card.id}}, "member_a")
+    assert len(observe.see_server(site, server).cards) == 1
+
+    restore = project.user.restore(project.save("server", server), "new")
+    assert restore["left_out"] == []
+    assert len(observe.see_server(site, restore["item_id"]).cards) == 1
+
+
 def test_a_deleted_encrypted_volume_returns_with_its_key(site, project):
     volume = project.create("volume", "/volumes", "volume", size=1, volume_type="secret")
     write(f"volumes/volume-{volume}", 7)

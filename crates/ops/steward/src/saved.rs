@@ -13,7 +13,7 @@ use cloud_api::volume::volumes::{self, Volume};
 use cloud_api::{Decode, IdOf};
 use cloud_client::{Api, Call, Microversion};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const SERVER_MINOR: u16 = 96;
 pub const SERVER_VERSION: Microversion = Microversion::Compute(SERVER_MINOR);
@@ -34,8 +34,17 @@ pub async fn read_server(api: &Api, id: &IdOf<Server>) -> anyhow::Result<Value> 
     Ok(api.show(id).in_microversion(SERVER_VERSION).undecoded().await?)
 }
 
+/// Up to release 0.5, a server got a port twice if its owner cleared its `device_id`, and attached it again.
+/// No new server can have it twice.
+fn decode_machine(record: Value) -> anyhow::Result<Machine> {
+    let mut machine: Machine = serde_json::from_value(record)?;
+    let mut ports = BTreeSet::new();
+    machine.cards.retain(|card| ports.insert(card.port.clone()));
+    Ok(machine)
+}
+
 pub async fn read_machine(api: &Api, id: &IdOf<Server>) -> anyhow::Result<Option<Machine>> {
-    Ok(if_offered(api.machine(id)).await?.map(serde_json::from_value).transpose()?)
+    if_offered(api.machine(id)).await?.map(decode_machine).transpose()
 }
 
 pub async fn read_ports(api: &Api, server: &IdOf<Server>) -> anyhow::Result<Vec<Value>> {
@@ -90,7 +99,7 @@ pub async fn settings(api: &Api, item: &Item, resource: &Resource) -> anyhow::Re
 
 /// `None` in a volume's backup, and in one of release 0.4 or 0.5.
 pub fn machine(settings: &Value) -> anyhow::Result<Option<Machine>> {
-    Ok(settings.get(MACHINE).cloned().map(serde_json::from_value).transpose()?)
+    settings.get(MACHINE).cloned().map(decode_machine).transpose()
 }
 
 /// The fields of an object that hold text.

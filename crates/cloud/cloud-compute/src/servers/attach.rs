@@ -318,6 +318,9 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
     let shown = interface_json(ctx, state, &s, &nic);
     history::note(ctx, state, &s, "attach_interface");
+
+    // The server still lists a port whose `device_id` was cleared at the network service.
+    s.nics.retain(|former| former.port != nic.port);
     s.nics.push(nic);
     other_services::bind(state, Timestamp::from(ctx.now), &s);
     s.desired.number += 1;
