@@ -16,7 +16,8 @@ def project_of(caller: str) -> str:
 
 def owners(calls: Sequence[Call], theirs: Transcript) -> dict[str, str]:
     """By name: the project that has each thing after these calls."""
-    found = {name: project for _, name, project, _ in world.THINGS}
+    # To name another project or its user, as one who shares an image does, takes nothing from it.
+    found = {name: project for kind, name, project, _ in world.THINGS if kind not in world.MAY_BE_NAMED}
     for call, answer in zip(calls, theirs, strict=False):
         if call.result:
             found[call.result] = project_of(call.caller)
