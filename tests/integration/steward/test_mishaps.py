@@ -35,6 +35,18 @@ def store(site, tmp_path):
     return store
 
 
+def test_a_restore_of_everything_has_the_images_of_a_pool_that_the_last_runs_could_not_list(site, store):
+    write("disks/one", 1)
+    store.backup("create storage pool:disks")
+
+    site.ceph("osd pool rename disks away")
+    for _ in range(2):
+        store.refuses("cannot open the pool disks", "create storage pool:disks")
+
+    store.backup("restore-all")
+    assert_has("disks/one", 1)
+
+
 def test_an_interrupted_run_is_made_up_for(site, store, background):
     with blocked(store.folder / "config") as is_reached:
         background.start("run", LOLIGO, "schedule", "run", "nightly")

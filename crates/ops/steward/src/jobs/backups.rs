@@ -423,7 +423,7 @@ async fn save_and_expire(
     let selectors = &run.schedule().select;
     let mut selection = Selection::of(run, cluster, summary).await?;
     let earlier = own_backups(cluster, repository, &run.name).await?;
-    selection.trees.assume_unlisted(repository, &earlier).await;
+    selection.assume_unlisted(repository, &earlier).await;
     // The list has the oldest first, so each item's newest backup stays in the map.
     let newest: BTreeMap<&Item, &Backup> = earlier.iter().map(|backup| (&backup.item, backup)).collect();
     let saver = Saver {

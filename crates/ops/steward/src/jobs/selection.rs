@@ -1,5 +1,6 @@
 //! From a schedule's selectors to the resources that exist now.
 
+use super::backups::is_whole;
 use super::templates::Template;
 use super::trees::Trees;
 use super::{Run, RunSummary};
@@ -28,7 +29,8 @@ pub struct Selection {
     pub items: BTreeMap<Item, Resource>,
     /// Those that are selected, but cannot be read now, such as a volume that is being made.
     pub unsettled: BTreeSet<Item>,
-    /// Those of them that have data, such as a volume in `error`. An earlier backup may have that.
+    /// Those that have data and are not saved, such as a volume in `error` or an image of an unlisted pool.
+    /// An earlier backup may have that.
     left_out: BTreeSet<Item>,
     /// The selected pools whose images could not be listed. None of those counts as deleted.
     unlisted_pools: BTreeSet<String>,
@@ -110,6 +112,23 @@ async fn may_have_data(cluster: &Cluster, volume: &Resource) -> anyhow::Result<b
 async fn images_of(cluster: &Cluster, pool_name: &str) -> anyhow::Result<Vec<String>> {
     let images = rbd::directory::list(&pool(&cluster.rados, pool_name).await?).await?;
     Ok(images.into_keys().filter(|image| backup_core::swap::target_of(image).is_none()).collect())
+}
+
+/// The items of the last whole run, and those that were saved since. `earlier` has the oldest backup first.
+async fn last_known_items(repository: &Repository, earlier: &[Backup]) -> Vec<Item> {
+    // Records also name the items whose own backups have failed. Without them, any item may still exist.
+    let mut known = Vec::new();
+    let mut since = i64::MIN;
+    if let Some(records) = earlier.iter().rfind(|backup| is_whole(backup))
+        && let Ok(files) = repository.files(records).await
+    {
+        known = files.manifest.items;
+        since = records.time();
+    }
+
+    let later = earlier.iter().filter(|backup| backup.time() >= since);
+    known.extend(later.map(|backup| backup.item.clone()));
+    known
 }
 
 impl Selection {
@@ -230,6 +249,20 @@ impl Selection {
 
         self.report(failures, summary).await;
         bytes_read
+    }
+
+    /// Takes the items that were known last for those that could not be listed. Else this run's records
+    /// would not bring them back. `earlier` has the oldest backup first.
+    pub async fn assume_unlisted(&mut self, repository: &Repository, earlier: &[Backup]) {
+        if self.unlisted_pools.is_empty() && !self.trees.has_unlisted() {
+            return;
+        }
+
+        let mut known = last_known_items(repository, earlier).await;
+        self.trees.assume_unlisted(&known);
+
+        known.retain(|item| self.is_in_unlisted_pool(item) && !self.items.contains_key(item));
+        self.left_out.extend(known);
     }
 
     pub fn is_in_unlisted_pool(&self, item: &Item) -> bool {

@@ -1,6 +1,6 @@
 //! [`Trees`]: the buckets and the folders of CephFS that a backup job saves.
 
-use super::backups::{is_whole, snapshot_prefix};
+use super::backups::snapshot_prefix;
 use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::file_systems::{FileSystems, split_id};
@@ -132,26 +132,14 @@ impl Trees {
         Ok(())
     }
 
-    /// Takes the items that were known last for those that could not be listed. Else this run's records
-    /// would not bring them back. `earlier` has the oldest backup first.
-    pub async fn assume_unlisted(&mut self, repository: &Repository, earlier: &[Backup]) {
-        if self.unlisted.is_empty() {
-            return;
-        }
+    /// True if a listing has failed.
+    pub fn has_unlisted(&self) -> bool {
+        !self.unlisted.is_empty()
+    }
 
-        // Records also name the items whose own backups have failed. Without them, any item may still exist.
-        let mut known = Vec::new();
-        let mut since = i64::MIN;
-        if let Some(records) = earlier.iter().rfind(|backup| is_whole(backup))
-            && let Ok(files) = repository.files(records).await
-        {
-            known = files.manifest.items;
-            since = records.time();
-        }
-
-        let later = earlier.iter().filter(|backup| backup.time() >= since);
-        known.extend(later.map(|backup| backup.item.clone()));
-        self.items.extend(known.into_iter().filter(|item| self.unlisted.contains(&item.kind)));
+    /// Takes those of these items whose kind could not be listed.
+    pub fn assume_unlisted(&mut self, known: &[Item]) {
+        self.items.extend(known.iter().filter(|item| self.unlisted.contains(&item.kind)).cloned());
     }
 
     pub fn items(&self) -> impl Iterator<Item = &Item> {
