@@ -287,7 +287,7 @@ def power(hosts):
     until("the leader knows both others", lambda: admin.ceph("status")["mgrmap"]["num_standbys"] == 2)
     healthy(admin, 3)
     check_data(admin)
-    for line in ["purge ceph1", "purgedata ceph1"]:
+    for line in ["purge ceph1", "purgedata ceph1 --yes-i-really-mean-it"]:
         with_power_cuts(admin, ceph1, f"ceph-deploy {line}")
     assert not ceph1.holds("ls /usr/bin/loligo || ls /var/lib/ceph")
 

@@ -15,7 +15,7 @@ pub const LINKS: [&str; 3] = ["block", "journal", "block.db"];
 /// `DATA[:JOURNAL]` as absolute paths, with the flags that go with it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disks {
-    /// A disk, a partition or a folder.
+    /// A disk, a partition, a volume or a folder.
     pub data: String,
     /// A disk that gets one more partition, a partition, or a new file. `None`: beside the data.
     pub journal: Option<String>,
@@ -113,11 +113,11 @@ pub(crate) struct Item(pub Disks);
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct OsdTable {
-    /// The disk, partition or empty folder for the data. `sdb` means `/dev/sdb`.
+    /// The disk, partition, volume or empty folder for the data. `sdb` means `/dev/sdb`.
     data: String,
-    /// The disk, partition or new file for the journal. [default: beside the data]
+    /// The disk, partition, volume or new file for the journal. [default: beside the data]
     journal: Option<String>,
-    /// The disk or partition for the index. [default: with the data]
+    /// The disk, partition or volume for the index. [default: with the data]
     block_db: Option<String>,
     /// Whether data, journal and index are encrypted with LUKS.
     #[serde(default)]
@@ -188,7 +188,7 @@ pub struct Record {
     /// Its share of the data's disk, counted from 0.
     #[serde(default)]
     pub share: u32,
-    /// Its folder, or its file system below `/dev/disk/by-partuuid`.
+    /// Its folder, or the lasting name of its file system's device, below `/dev/disk`.
     pub home: String,
     /// The raw partition for data, if it has a whole disk.
     pub block: Option<String>,

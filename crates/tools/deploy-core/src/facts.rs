@@ -208,6 +208,9 @@ pub struct Cluster {
     /// It has the CRUSH rule [`SINGLE_HOST_RULE`].
     #[serde(default)]
     pub has_single_host_rule: bool,
+    /// The format level in use. Ceph's monitors have none.
+    #[serde(default)]
+    pub format_level: Option<u16>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -224,6 +227,8 @@ pub struct World {
     pub named_mons: BTreeSet<String>,
     /// `--overwrite-conf`.
     pub may_overwrite_conf: bool,
+    /// `--yes-i-really-mean-it`.
+    pub may_wipe_last_copies: bool,
     /// The id for a new cluster.
     pub new_fsid: String,
 }

@@ -14,6 +14,11 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Refuses to delete what may be the last copy of live data.
+    pub fn last_copy(why: impl Into<String>, remedy: &str) -> Failure {
+        Failure::new(why, format!("{remedy}; or, if its loss is intended, add --yes-i-really-mean-it"))
+    }
+
     /// See [`Failure::next`].
     pub const HOST: &str = "<host>";
     /// The advice where none better is known.

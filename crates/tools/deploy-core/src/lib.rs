@@ -16,6 +16,7 @@ mod failure;
 pub mod files;
 pub mod initial;
 pub mod layout;
+pub mod marks;
 mod nfs;
 pub mod openid;
 pub mod outlook;

@@ -7,12 +7,15 @@ use crate::disks::{Disks, Record};
 use crate::failure::Failure;
 use crate::layout::{self, DB_MIB_MIN};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// The least size of an OSD's device for data, or of its share of that.
 const DATA_BYTES_MIN: u64 = 2 << 30;
 /// The least size of a device for a journal.
 const JOURNAL_BYTES_MIN: u64 = 128 << 20;
+/// The storage's format level from which a [`Record`] may name volumes.
+const VOLUMES_LEVEL: u16 = 5;
 /// The OSD's unit hides these folders, or shows them for reading only.
 const CLOSED: [&str; 8] = ["/tmp/", "/var/tmp/", "/home/", "/root/", "/usr/", "/etc/", "/boot/", "/run/"];
 
@@ -27,8 +30,10 @@ pub enum PathKind {
     /// A whole disk.
     Disk,
     Partition,
+    /// A logical volume, a multipath device, or a partition of one. It is used whole, as a partition is.
+    Volume,
     Folder,
-    /// A file, a logical volume, or anything else.
+    /// A file, or anything else.
     Other,
 }
 
@@ -65,8 +70,17 @@ pub struct PathInfo {
     pub content: Option<String>,
     /// It is a disk with a GPT that has no partitions but journals and indexes.
     pub is_for_journals: bool,
-    /// The ids of its partitions; a partition's own.
+    /// The ids of its partitions; a partition's or a volume's own.
     pub guids: Vec<String>,
+    /// The uuids that its content and that of its partitions bear. Any of them may be an OSD's.
+    #[serde(default)]
+    pub uuids: BTreeSet<String>,
+    /// Its content is a part of an OSD beyond doubt.
+    #[serde(default)]
+    pub has_osd_marks: bool,
+    /// It is or has a logical volume that Ceph made for the cluster in the host's `ceph.conf`.
+    #[serde(default)]
+    pub has_ceph_volumes: bool,
     /// The OSDs whose homes are here.
     #[serde(default)]
     pub osds: Vec<Record>,
@@ -77,9 +91,19 @@ pub struct PathInfo {
 }
 
 impl PathInfo {
-    /// True for disks and partitions.
+    /// True for disks, partitions and volumes.
     pub fn is_device(&self) -> bool {
-        matches!(self.kind, PathKind::Disk | PathKind::Partition)
+        self.kind == PathKind::Disk || self.is_undivided()
+    }
+
+    /// True for a device that gets no partitions.
+    pub fn is_undivided(&self) -> bool {
+        matches!(self.kind, PathKind::Partition | PathKind::Volume)
+    }
+
+    /// True if it holds a part of this OSD, of which the host has no record.
+    pub fn has_unrecorded(&self, uuid: &str) -> bool {
+        self.uuids.contains(uuid) && self.owners.iter().all(|record| record.uuid != uuid)
     }
 
     /// The CRUSH class that a new OSD gets here.
@@ -164,7 +188,16 @@ impl PathInfo {
 
     /// True if an OSD's index lies here.
     pub fn has_db_of(&self, record: &Record) -> bool {
-        record.db.as_ref().is_some_and(|db| self.guids.iter().any(|guid| db.rsplit('/').next() == Some(guid)))
+        record.db.as_ref().is_some_and(|db| self.has_part(db))
+    }
+
+    /// True if it is one of an OSD's devices, or their disk.
+    pub fn has_part_of(&self, record: &Record) -> bool {
+        self.owners.contains(record) && record.parts().any(|part| self.has_part(part))
+    }
+
+    fn has_part(&self, lasting_name: &str) -> bool {
+        self.guids.iter().any(|guid| lasting_name.rsplit('/').next() == Some(guid))
     }
 
     /// Refuses a path that cannot take an OSD's index.
@@ -172,7 +205,7 @@ impl PathInfo {
         match self.kind {
             _ if self.is_for_journals => Ok(()),
             PathKind::Missing => self.wrong("does not exist"),
-            PathKind::Disk | PathKind::Partition => {
+            PathKind::Disk | PathKind::Partition | PathKind::Volume => {
                 self.check_blank((DB_MIB_MIN + layout::header_mib(is_encrypted)) << 20)
             }
             _ => self.wrong("is no disk and no partition"),
@@ -221,6 +254,18 @@ impl OsdPaths {
         self.journal.iter().chain(&self.db)
     }
 
+    /// Refuses volumes until the upgrade is finalized: release 0.5 could not start an OSD on one.
+    pub fn check_level(&self, format_level: Option<u16>) -> Result<(), Failure> {
+        let volume = [&self.data].into_iter().chain(self.beside_data()).find(|p| p.kind == PathKind::Volume);
+        match volume {
+            Some(volume) if format_level.is_some_and(|level| level < VOLUMES_LEVEL) => {
+                let why = format!("{} is a volume, which needs format level {VOLUMES_LEVEL}", volume.path);
+                Err(Failure::new(why, "loligo deploy finalize"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Refuses to make an OSD, or to finish one, where that would overwrite anything but its own beginnings.
     pub fn check_new(&self, requested: &Disks, share: u32) -> Result<(), Failure> {
         let OsdPaths { data, journal, db } = self;
@@ -236,7 +281,7 @@ impl OsdPaths {
             !data.osds.is_empty() && data.osds.iter().all(|r| r.requested.osds_per_device == count);
         match data.kind {
             PathKind::Other if data.real.starts_with("/dev/dm-") => data.wrong(
-                "belongs to the device mapper (multipath or LVM): mount a file system on it, and name that folder",
+                "is mapped, but not by LVM or multipath: mount a file system on it, and name that folder",
             ),
             PathKind::Missing | PathKind::NewFile => data.wrong("does not exist"),
             PathKind::Other => data.wrong("is no disk, no partition and no folder"),
@@ -264,7 +309,7 @@ impl OsdPaths {
         let Some(db) = db else { return Ok(()) };
         match db.kind {
             _ if db.real == data.real => db.wrong("is the place of the data, too"),
-            PathKind::Partition if journal.as_ref().is_some_and(|j| j.real == db.real) => {
+            _ if db.is_undivided() && journal.as_ref().is_some_and(|j| j.real == db.real) => {
                 db.wrong("is the place of the journal, too")
             }
             _ if is_begun(db) => Ok(()),
@@ -279,7 +324,7 @@ impl OsdPaths {
             if requested.is_encrypted && is_file {
                 return path_info.wrong("cannot be encrypted: it is no disk and no partition");
             }
-            if requested.osds_per_device > 1 && (is_file || path_info.kind == PathKind::Partition) {
+            if requested.osds_per_device > 1 && (is_file || path_info.is_undivided()) {
                 return path_info.wrong("cannot serve several OSDs: it is no whole disk");
             }
         }

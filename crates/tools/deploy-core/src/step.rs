@@ -108,6 +108,8 @@ pub enum Step {
     /// Fetches the keys of the administrator and of the deployer, and the passphrases of encrypted OSDs.
     GatherKeys,
 
+    /// Fails unless the cluster has all its data without this OSD, a part of which is about to be deleted.
+    RequireSafeToDestroy(u32),
     /// Wipes a device.
     Zap(String),
     /// Installs cryptsetup if it is missing. It fails on a host that cannot encrypt.
@@ -361,6 +363,7 @@ impl fmt::Display for Step {
             Step::JoinMon(name, ip) => write!(f, "add mon.{name} at {ip}"),
             Step::DropMon(name) => write!(f, "remove mon.{name} from the cluster"),
             Step::GatherKeys => write!(f, "gather keys"),
+            Step::RequireSafeToDestroy(id) => write!(f, "check that osd.{id} has no last copy of data"),
             Step::AllowSingleHost => write!(f, "keep replicas on different disks of the single host"),
             Step::SpreadOverHosts(_) => write!(f, "spread the replicas over the hosts"),
             Step::Zap(path) => write!(f, "wipe {path}"),

@@ -103,7 +103,8 @@ pub enum Task {
     Stop(StockDaemon),
     /// Takes [`Task::Stop`] back.
     Resume(StockDaemon),
-    /// Stops a daemon for good, and puts its folder aside. An OSD's disks keep their content.
+    /// Stops a daemon for good, and puts its folder aside. An OSD's disks keep their content, and its
+    /// logical volumes are deactivated.
     Retire(StockDaemon),
     /// Makes a store beside that of a stopped monitor.
     ConvertMon { mon: StockDaemon, founder: String },

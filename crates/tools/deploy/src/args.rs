@@ -39,6 +39,9 @@ pub struct Args {
     /// Do not ask before removing hosts, daemons or data
     #[arg(long, global = true)]
     pub(crate) yes: bool,
+    /// Let `disk zap`, `purgedata` and `forgetkeys` delete what may be the last copy of live data
+    #[arg(long, global = true)]
+    pub(crate) yes_i_really_mean_it: bool,
     #[command(flatten)]
     pub(crate) dir: ClusterDir,
     #[command(subcommand)]
@@ -209,7 +212,7 @@ pub struct NewOsds {
     /// HOST:DATA[:JOURNAL]; with --data, one HOST
     #[arg(required = true)]
     pub places: Vec<String>,
-    /// The device for the data: a disk, a partition or a folder
+    /// The device for the data: a disk, a partition, a logical volume, a multipath device or a folder
     #[arg(long)]
     pub data: Option<String>,
     /// The device for the journal: a disk, a partition or a new file

@@ -29,6 +29,8 @@ pub enum Work {
 pub enum Reach {
     Named,
     Monitors,
+    /// The monitors, and all others if those have no quorum.
+    AllWithoutQuorum,
     All,
 }
 
@@ -120,13 +122,15 @@ fn new_osds(new: NewOsds, activates: bool) -> Result<PlanRequest, String> {
         _ => return Err("--data takes one HOST".into()),
     };
 
-    Ok(at(with_flags(host_paths, &new.flags), move |p, host, disks| {
+    let reach = if new.zap_disk { Reach::AllWithoutQuorum } else { Reach::Monitors };
+    let plan_request = at(with_flags(host_paths, &new.flags), move |p, host, disks| {
         if new.zap_disk {
             p.zap_for(host, disks)?;
         }
         p.prepare(host, disks, new.fs_type.as_deref())?;
         if activates { p.activate(host, &disks.data) } else { Ok(()) }
-    }))
+    });
+    Ok(PlanRequest { reach, ..plan_request })
 }
 
 fn zap(HostPaths { places: words }: HostPaths) -> Result<PlanRequest, String> {
@@ -136,7 +140,8 @@ fn zap(HostPaths { places: words }: HostPaths) -> Result<PlanRequest, String> {
         }
         _ => parse_host_paths(&words)?,
     };
-    Ok(at(host_paths, |p, host, disks| p.zap(host, &disks.data)))
+    let plan_request = at(host_paths, |p, host, disks| p.zap(host, &disks.data));
+    Ok(PlanRequest { reach: Reach::AllWithoutQuorum, ..plan_request })
 }
 
 fn apply(file: &Path) -> Result<PlanRequest, String> {
@@ -274,11 +279,8 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
         },
         Command::Uninstall(hosts) => each(hosts, |p, host| p.uninstall(host, Step::Uninstall)),
         Command::Purge(hosts) => each(hosts, |p, host| p.uninstall(host, Step::Purge)),
-        Command::Purgedata(hosts) => each(hosts, |p, host| p.purge_data(host)),
-        Command::Forgetkeys => once(vec![], Reach::Named, |p, _| {
-            p.forget_keys();
-            Ok(())
-        }),
+        Command::Purgedata(hosts) => once(hosts.hosts, Reach::All, |p, names| p.purge_data(names)),
+        Command::Forgetkeys => once(vec![], Reach::All, |p, _| p.forget_keys()),
         Command::Rgw { .. } => return Err("loligo has no rgw, repo, pkg and calamari".into()),
         Command::Serve | Command::Check { .. } => unreachable!("these reach no host"),
     })

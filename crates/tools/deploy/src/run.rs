@@ -128,6 +128,7 @@ fn plan_and_execute(
         listed: folder.hosts()?.into_iter().map(|target| target.name).collect(),
         named_mons: plan_request.mons.clone(),
         may_overwrite_conf: args.overwrite_conf,
+        may_wipe_last_copies: args.yes_i_really_mean_it,
         new_fsid,
     };
 
@@ -182,7 +183,8 @@ fn hosts_to_query(plan_request: &PlanRequest, world: &World, known: &[Target]) -
         names.extend(world.conf.iter().flat_map(|conf| conf.list("mon_initial_members")));
     }
 
-    if plan_request.reach == Reach::All {
+    let lacks_quorum = !world.hosts.is_empty() && world.cluster().is_none();
+    if plan_request.reach == Reach::All || (plan_request.reach == Reach::AllWithoutQuorum && lacks_quorum) {
         let mapped =
             world.cluster().into_iter().flat_map(|c| c.mons.iter().map(|(n, _)| n).chain(&c.buckets));
         names.extend(mapped.chain(known.iter().map(|t| &t.name)).map(String::as_str));

@@ -125,9 +125,9 @@ pub fn status(host: &Host, warnings: Vec<String>) -> Listing {
 pub fn osds(host: &Host) -> Listing {
     let row = |record: &Record| {
         let daemon = DaemonRow::of(host, &Daemon::Osd(record.id?));
-        let own = host.paths.iter().filter(|p| p.kind == PathKind::Partition && p.owners.contains(record));
+        let own = host.paths.iter().filter(|p| p.is_undivided() && p.has_part_of(record));
         let files = record.parts().filter(|p| !p.starts_with("/dev/"));
-        let now_on = own.map(|p| &p.real).chain(files).cloned().collect();
+        let now_on = own.map(|p| &p.path).chain(files).cloned().collect();
         Some(OsdRow { daemon, made_on: record.requested.to_string(), now_on })
     };
     Listing::Osds { osds: host.osds.iter().filter_map(row).collect() }

@@ -1,14 +1,13 @@
 //! `loligo volume`, also called `ceph-volume`: the disks of this host. It takes the calls that stock's
 //! ceph-deploy makes.
 
-use crate::wire::{self, Files};
+use crate::wire;
 use crate::{host, show};
 use anyhow::Context;
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
 use deploy_core::disks::{self, Disks};
 use deploy_core::{Step, files};
-
-const BOOTSTRAP: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
+use runtime::say;
 
 /// Make OSDs on this host's disks
 #[derive(Parser)]
@@ -23,7 +22,7 @@ pub struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// The commands of stock's `lvm`. They make GPT partitions, not logical volumes
+    /// The commands of stock's `lvm`. They take logical volumes, but give a whole disk GPT partitions
     #[command(subcommand)]
     Lvm(Lvm),
     /// Ask the disks of this host's OSDs for their health, by smartctl. A timer calls this
@@ -55,10 +54,10 @@ struct Flags {
 enum Lvm {
     /// Make an OSD, and start it
     Create {
-        /// A disk, a partition or a folder
+        /// A disk, a partition, a logical volume, a multipath device or a folder
         #[arg(long, value_parser = disks::path)]
         data: String,
-        /// A disk, a partition or a new file
+        /// A disk, a partition, a volume or a new file
         #[arg(long, alias = "block.wal", value_parser = disks::path)]
         journal: Option<String>,
         /// For the index: a partition, or a disk that gets one more
@@ -94,13 +93,52 @@ enum Lvm {
         flags: Flags,
     },
     /// Show this host's OSDs
-    List,
-    /// Wipe a disk or partition that is not in use
-    Zap {
-        /// The device
-        #[arg(value_parser = disks::path)]
-        device: String,
+    List {
+        /// Only the OSD with this number, or those on this device
+        #[arg(value_name = "ID|DEVICE")]
+        which: Option<String>,
+        /// The form of the list
+        #[arg(long, default_value = "pretty")]
+        format: Format,
     },
+    /// Wipe disks, partitions or volumes that are not in use
+    Zap {
+        /// The devices
+        #[arg(required = true, value_parser = disks::path)]
+        devices: Vec<String>,
+        /// Also remove the partition or the logical volume, and all logical volumes that lie on the device
+        #[arg(long)]
+        destroy: bool,
+        /// Wipe what may be the last copy of live data
+        #[arg(long)]
+        yes_i_really_mean_it: bool,
+    },
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Format {
+    Pretty,
+    Json,
+}
+
+fn list(which: Option<&str>, format: Format) -> anyhow::Result<()> {
+    let mut facts = host::gather(None)?;
+    if let Some(which) = which {
+        match which.parse::<u32>() {
+            Ok(id) => facts.osds.retain(|record| record.id == Some(id)),
+            Err(_) => {
+                let path = disks::path(which).map_err(anyhow::Error::msg)?;
+                facts.osds = host::gather(Some(vec![path.clone()]))?.path_info(&path).owners;
+            }
+        }
+    }
+
+    if let Format::Json = format {
+        return Ok(say::line(&serde_json::to_string_pretty(&host::list_devices(&facts)?)?)?);
+    }
+
+    anyhow::ensure!(which.is_none() || !facts.osds.is_empty(), "No valid Ceph lvm devices found");
+    Ok(show::osds(&facts).lines().iter().try_for_each(|line| say::line(line))?)
 }
 
 /// The steps that make and start the OSDs of these disks. It checks all of them.
@@ -119,7 +157,7 @@ fn steps(all: &[Disks]) -> anyhow::Result<Vec<Step>> {
 }
 
 fn create(all: &[Disks]) -> anyhow::Result<()> {
-    let key = std::fs::read_to_string(BOOTSTRAP).context(BOOTSTRAP)?;
+    let key = std::fs::read_to_string(host::BOOTSTRAP_KEYRING).context(host::BOOTSTRAP_KEYRING)?;
     let files = [(files::BOOTSTRAP_OSD.into(), key)].into();
     if all.iter().any(|disks| disks.is_encrypted) {
         eprintln!(
@@ -136,10 +174,11 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Smart { osds } => host::collect_smart(&osds)?,
         Command::Serve => host::serve_disk_jobs()?,
         Command::Prestart { id } => host::prestart(id)?,
-        Command::Lvm(Lvm::List) => {
-            show::osds(&host::gather(None)?).lines().iter().for_each(|line| println!("{line}"))
+        Command::Lvm(Lvm::List { which, format }) => list(which.as_deref(), format)?,
+        Command::Lvm(Lvm::Zap { devices, destroy, yes_i_really_mean_it }) => {
+            let options = host::ZapOptions { destroys: destroy, may_wipe_last_copies: yes_i_really_mean_it };
+            host::zap_by_hand(&devices, options)?;
         }
-        Command::Lvm(Lvm::Zap { device }) => _ = host::take(&Step::Zap(device), &Files::new())?,
         Command::Lvm(Lvm::Create { data, journal, db, flags }) => {
             create(&[Disks { journal, db, is_encrypted: flags.dmcrypt, ..Disks::on(data) }])?;
         }

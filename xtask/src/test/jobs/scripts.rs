@@ -330,9 +330,11 @@ pub const SCENARIOS: &[(&str, u32)] = &[
     ("rolling_upgrade", 160),
     ("s3", 80),
     ("shutdown", 200),
+    ("single_host", 200),
     ("tutorial", 240),
     ("unattended", 400),
     ("up_cloud", 200),
     ("up_service", 100),
     ("vlans", 900),
+    ("volumes", 400),
 ];

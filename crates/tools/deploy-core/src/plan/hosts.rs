@@ -38,22 +38,28 @@ impl Planner<'_> {
     }
 
     /// `purgedata`.
-    pub fn purge_data(&mut self, name: &str) -> Result<(), Failure> {
-        let host = self.world.host(name)?;
-        if host.package != Package::Missing {
-            let why = "refusing to purge data while Ceph is still installed";
-            return Err(Failure::new(why, format!("ceph-deploy purge {name}")).on(name));
+    pub fn purge_data(&mut self, names: &[&str]) -> Result<(), Failure> {
+        for name in names {
+            let host = self.world.host(name)?;
+            if host.package != Package::Missing {
+                let why = "refusing to purge data while Ceph is still installed";
+                return Err(Failure::new(why, format!("ceph-deploy purge {name}")).on(name));
+            }
+
+            self.plan.losses.push(format!("{name}: configuration, keys and state ({})", listed(host)));
+            self.step(name, Step::PurgeData)?;
         }
 
-        self.plan.losses.push(format!("{name}: configuration, keys and state ({})", listed(host)));
-        self.step(name, Step::PurgeData)
+        self.guard_purge(names)
     }
 
     /// `forgetkeys`.
-    pub fn forget_keys(&mut self) {
+    pub fn forget_keys(&mut self) -> Result<(), Failure> {
+        self.guard_keys()?;
         for file in self.world.files.iter().filter(|f| files::is_key(f)) {
             self.local(Stage::Delete(file.clone()));
         }
+        Ok(())
     }
 
     /// Refuses a host whose daemons belong to another cluster. No flag overrides that.

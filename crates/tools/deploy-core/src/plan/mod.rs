@@ -6,6 +6,7 @@ mod drift;
 mod drives;
 mod endpoints;
 mod hosts;
+mod last_copies;
 mod line;
 mod monitors;
 mod nfs;

@@ -29,14 +29,21 @@ impl Planner<'_> {
         Ok(OsdPaths::of(disks, |path| self.path_info(host, path).unwrap_or_default()))
     }
 
+    fn check_level(&self, host: &str, disks: &Disks) -> Result<(), Failure> {
+        let level = self.world.cluster().and_then(|cluster| cluster.format_level);
+        self.osd_paths(host, disks)?.check_level(level).map_err(|e| e.on(host))
+    }
+
     /// Comes before the first step that wipes or removes anything for a new OSD.
     fn require_means(&mut self, host: &str, disks: &Disks) -> Result<(), Failure> {
-        // The installed program opens the partitions at each start, and an earlier one knows neither kind.
+        // The installed program opens the partitions at each start, and an earlier one knows fewer kinds.
         let is_other = self.world.host(host)?.package == Package::Other && !self.installed.contains(host);
-        if is_other && (disks.is_encrypted || disks.db.is_some()) {
+        let is_volume = |path: &String| self.path_info(host, path).is_ok_and(|p| p.kind == PathKind::Volume);
+        if is_other && (disks.is_encrypted || disks.db.is_some() || disks.paths().any(is_volume)) {
             return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(host));
         }
 
+        self.check_level(host, disks)?;
         let is_first = disks.is_encrypted && self.encrypting.insert(host.into());
         if is_first { self.step(host, Step::RequireLuks) } else { Ok(()) }
     }
@@ -54,6 +61,7 @@ impl Planner<'_> {
             return Err(Failure::new(why, format!("ceph-deploy osd remove {id}")).on(host));
         }
 
+        self.guard_zap(host, &path_info)?;
         self.plan
             .losses
             .extend(path_info.content.map(|content| format!("{host}: all on {path} ({content})")));
@@ -288,7 +296,7 @@ impl Planner<'_> {
         }
 
         path_info.check_db(record.requested.is_encrypted).map_err(|e| e.on(host))?;
-        self.require_means(host, &record.requested)?;
+        self.require_means(host, &Disks { db: Some(path.into()), ..record.requested.clone() })?;
         let daemon = Daemon::Osd(id);
         if osd.is_up {
             self.at_monitor(Step::AwaitSpare(daemon.clone()))?;
@@ -331,11 +339,15 @@ impl Planner<'_> {
             self.forget_passphrase(&old.uuid);
 
             let may_zap = may_zap && data.osd(share).is_none();
-            for mut path_info in
-                osd_paths.beside_data().filter(|p| may_zap && p.kind == PathKind::Partition).cloned()
-            {
+            for mut path_info in osd_paths.beside_data().filter(|p| may_zap && p.is_undivided()).cloned() {
                 path_info.owners.retain(|r| r.uuid != old.uuid);
                 path_info.check_zap().map_err(|e| e.on(host))?;
+                let mut others = self.cluster()?.osds.iter().filter(|osd| osd.id != id);
+                if let Some(Osd { id, .. }) = others.find(|osd| path_info.has_unrecorded(&osd.uuid)) {
+                    let why = format!("{} holds a part of osd.{id} of this cluster", path_info.path);
+                    return Err(Failure::new(why, format!("ceph-deploy disk list {host}")).on(host));
+                }
+
                 self.plan.losses.push(format!("{host}: all on {}", path_info.path));
                 self.zapped.insert((host.into(), path_info.real));
                 self.step(host, Step::Zap(path_info.path))?;

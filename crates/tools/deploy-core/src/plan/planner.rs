@@ -150,9 +150,14 @@ impl<'w> Planner<'w> {
         Ok(())
     }
 
+    /// A host in the quorum.
+    pub(super) fn monitor_host(&self) -> Result<String, Failure> {
+        self.quorum.first().cloned().ok_or_else(no_quorum)
+    }
+
     /// Adds a step that runs alone, on a host in the quorum.
     pub(super) fn at_monitor(&mut self, step: Step) -> Result<(), Failure> {
-        let host = self.quorum.first().cloned().ok_or_else(no_quorum)?;
+        let host = self.monitor_host()?;
         self.alone(&host, step)
     }
 

@@ -4,10 +4,12 @@ mod client_lib;
 mod drift;
 mod drives;
 mod iscsi;
+mod last_copies;
 mod osds;
 mod outlook;
 mod replicas;
 mod shutdown;
+mod volumes;
 
 use deploy_core::conf::Conf;
 use deploy_core::cpu::{CpuChoice, CpuProposal, CpuReport, advice};
@@ -212,15 +214,6 @@ fn the_steward_watches_each_web_page() {
     };
     assert_eq!(watched(SPEC), ["dashboard@a", "dashboard@b", "dashboard@c"]);
     assert!(watched(&format!("dashboard = false\n{SPEC}")).is_empty());
-}
-
-#[test]
-fn a_multipath_device_is_refused_with_a_way_out() {
-    let mut world = running();
-    host(&mut world, "a").paths[1] =
-        PathInfo { kind: PathKind::Other, real: "/dev/dm-0".into(), ..blank("/dev/sdc") };
-    let refusal = plan(&world, |p| p.prepare("a", &"sdc".parse().unwrap(), None));
-    has_in_order(&refusal, &["refused", "multipath or LVM", "name that folder"]);
 }
 
 #[test]

@@ -37,6 +37,8 @@ pub fn adopt(path_info: &PathInfo) -> anyhow::Result<Vec<Record>> {
     let mut found = Vec::new();
     if path_info.kind == PathKind::Folder {
         found.push(record_of(&path_info.real, &path_info.real, path_info, false));
+    } else if path_info.kind == PathKind::Volume {
+        found.push(read_partition(&Device::at(&path_info.path)?.link()?, path_info));
     } else {
         let entries = Device::at(&path_info.path)?.entries().into_iter();
         let homes = entries.filter(|e| path_info.kind == PathKind::Partition || e.code == DATA.1);

@@ -152,6 +152,7 @@ impl Ceph {
         Ok(Cluster {
             osd_domain_pools: osd_domain_pools(&osds, &rules),
             has_single_host_rule: list(&rules).iter().any(|rule| rule["rule_name"] == SINGLE_HOST_RULE),
+            format_level: self.format_level(),
             memory_options: list(&config)
                 .iter()
                 .map(entry)
@@ -173,6 +174,26 @@ impl Ceph {
                 .collect::<Option<_>>()
                 .context("an OSD has no number")?,
         })
+    }
+
+    /// `None` under Ceph's monitors.
+    pub fn format_level(&self) -> Option<u16> {
+        let status = self.json(&["format-level", "status"]).ok()?;
+        Some(serde_json::from_value::<levels::Status>(status).ok()?.in_use)
+    }
+
+    /// The numbers of all OSDs, each with its uuid.
+    pub fn osd_uuids(&self) -> anyhow::Result<Vec<(u32, String)>> {
+        let map = self.json(&["osd", "dump"])?;
+        let both = |osd: &Value| Some((osd["osd"].as_u64()?.try_into().ok()?, text(&osd["uuid"]).to_owned()));
+        list(&map["osds"]).iter().map(both).collect::<Option<_>>().context("an OSD has no number")
+    }
+
+    pub fn require_safe_to_destroy(&self, id: u32) -> anyhow::Result<()> {
+        let Err(e) = self.query(&["osd", "safe-to-destroy", &id.to_string()]) else { return Ok(()) };
+        let answer = e.to_string().lines().last().unwrap_or_default().to_owned();
+        let why = format!("this would destroy osd.{id}, which may have the last copy of data: {answer}");
+        Err(Failure::last_copy(why, &format!("first: ceph-deploy osd remove {id}")).into())
     }
 
     /// The monitors refuse a file above `mon_config_key_max_entry_size`, which does no harm to the cluster.

@@ -1,4 +1,4 @@
-//! [`Device`]: a disk or a partition, by sysfs and the tools of util-linux.
+//! [`Device`]: a disk, a partition or a volume, by sysfs and the tools of util-linux.
 
 use super::system::{self, entries, exists, feed, name_of, read_output, read_trimmed, run, wait};
 use anyhow::{Context, ensure};
@@ -18,6 +18,10 @@ pub const APPEARING: Duration = Duration::from_secs(30);
 const MIB: u64 = 1 << 20;
 /// The folder of the lasting names of partitions.
 pub const BY_GUID: &str = "/dev/disk/by-partuuid/";
+/// The folder of the lasting names of volumes.
+pub const BY_ID: &str = "/dev/disk/by-id/";
+/// Such a name is this, followed by the device mapper's uuid.
+pub const VOLUME_PREFIX: &str = "dm-uuid-";
 
 /// A partition's name and type code, as ceph-disk had them.
 pub type Purpose = (&'static str, &'static str);
@@ -42,12 +46,21 @@ pub struct Device {
     sys: PathBuf,
 }
 
-/// The nodes of all disks, each before its partitions.
+/// The id at the end of a device's lasting name. `None` for a part of an OSD that is a folder or a file.
+pub fn id_of(part: &str) -> Option<&str> {
+    part.strip_prefix(BY_GUID).or_else(|| part.strip_prefix(BY_ID))
+}
+
+pub fn is_lasting_name(part: &str) -> bool {
+    id_of(part).is_some()
+}
+
+/// The nodes of all disks, each before its partitions, and of all volumes.
 pub fn all() -> Vec<String> {
     let disks = entries("/sys/block").into_iter().map(Device::in_sys);
     let disks = disks.filter(|d| exists(&d.path) && d.bytes().is_ok_and(|b| b > 0));
     disks
-        .flat_map(|d| [d.path.clone()].into_iter().chain(d.partitions().into_iter().map(|p| p.path)))
+        .flat_map(|d| [d.familiar_path()].into_iter().chain(d.partitions().into_iter().map(|p| p.path)))
         .collect()
 }
 
@@ -113,6 +126,57 @@ impl Device {
         self.sys.join("dm").exists()
     }
 
+    fn mapper(&self, attribute: &str) -> Option<String> {
+        read_trimmed(self.sys.join("dm").join(attribute)).ok()
+    }
+
+    /// The path by which an operator knows it.
+    pub fn familiar_path(&self) -> String {
+        let named = self.mapper("name").map(|name| format!("/dev/mapper/{name}"));
+        named.filter(|path| exists(path)).unwrap_or_else(|| self.path.clone())
+    }
+
+    /// The id of a logical volume, a multipath device, or a partition of one, as its lasting name has it.
+    pub fn volume_id(&self) -> Option<String> {
+        let uuid = self.mapper("uuid")?;
+        let is_volume = self.is_logical_volume() || uuid.starts_with("mpath-") || uuid.contains("-mpath-");
+        is_volume.then(|| format!("{VOLUME_PREFIX}{uuid}"))
+    }
+
+    /// LVM's inner devices have a suffix, and do not count: a thin pool has the data of many volumes.
+    pub fn is_logical_volume(&self) -> bool {
+        self.mapper("uuid").is_some_and(|uuid| uuid.strip_prefix("LVM-").is_some_and(|id| !id.contains('-')))
+    }
+
+    /// The disk or multipath device below it; of several, the first.
+    pub fn drive(&self) -> Device {
+        let is_multipath = self.mapper("uuid").is_some_and(|uuid| uuid.starts_with("mpath-"));
+        match self.neighbours("slaves").first() {
+            Some(below) if self.is_mapped() && !is_multipath => below.drive(),
+            _ => self.disk(),
+        }
+    }
+
+    /// The devices that lie on it.
+    pub fn holders(&self) -> Vec<Device> {
+        self.neighbours("holders")
+    }
+
+    fn neighbours(&self, folder: &str) -> Vec<Device> {
+        let links = entries(self.sys.join(folder)).into_iter();
+        links.filter_map(|link| link.canonicalize().ok()).map(Device::in_sys).collect()
+    }
+
+    /// Closes the mappings of dm-crypt on it. It fails for one that is in use.
+    pub fn close_crypt_mappings(&self) -> anyhow::Result<()> {
+        for holder in self.holders() {
+            if holder.mapper("uuid").is_some_and(|uuid| uuid.starts_with("CRYPT-")) {
+                run(&["dmsetup", "remove", "--retry", &holder.familiar_path()])?;
+            }
+        }
+        Ok(())
+    }
+
     /// True for a mapped device that keeps its content on the other.
     pub fn lies_on(&self, other: &Device) -> bool {
         other.sys.join("holders").join(name_of(&self.sys)).exists()
@@ -171,12 +235,25 @@ impl Device {
 
     /// The user of the device or of one of its partitions, in words.
     pub fn user(&self) -> anyhow::Result<Option<String>> {
+        self.user_beside(&[])
+    }
+
+    /// The same, but of the `removable` devices that lie on it only their own users count.
+    pub fn user_beside(&self, removable: &[Device]) -> anyhow::Result<Option<String>> {
         for device in self.partitions().iter().chain([self]) {
             if let Some(folder) = device.mounted()? {
                 return Ok(Some(format!("mounted on {folder}")));
             }
-            if let Some(holder) = entries(device.sys.join("holders")).first() {
-                return Ok(Some(format!("held by {}", name_of(holder))));
+
+            let holders = device.holders();
+            for holder in &holders {
+                if removable.iter().all(|other| other.path != holder.path) || holder.user()?.is_some() {
+                    return Ok(Some(format!("held by {}", holder.familiar_path())));
+                }
+            }
+            // A holder has claimed it.
+            if !holders.is_empty() {
+                continue;
             }
 
             match device.claim(false) {
@@ -263,12 +340,15 @@ impl Device {
         })
     }
 
-    /// A partition's lasting name.
+    /// The lasting name of a partition or a volume.
     pub fn link(&self) -> anyhow::Result<String> {
         settle()?;
-        let link = self.entries().pop().map(|e| format!("{BY_GUID}{}", e.guid)).unwrap_or_default();
+        let link = match self.volume_id() {
+            Some(id) => format!("{BY_ID}{id}"),
+            None => self.entries().pop().map(|e| format!("{BY_GUID}{}", e.guid)).unwrap_or_default(),
+        };
         // Cloned disks have the same ids.
-        ensure!(system::is_same_file(&link, &self.path), "{} has no name of its own in {BY_GUID}", self.path);
+        ensure!(system::is_same_file(&link, &self.path), "{} has no name of its own in /dev/disk", self.path);
         Ok(link)
     }
 }

@@ -4,7 +4,7 @@
 //! user who may read nothing but this passphrase. So a disk opens on any host that reaches the monitors.
 
 use super::cluster::Ceph;
-use super::devices::{APPEARING, BY_GUID, Device};
+use super::devices::{self, APPEARING, BY_GUID, BY_ID, Device, VOLUME_PREFIX};
 use super::setup;
 use super::system::{entries, exists, feed, name_of, read_output, run, wait};
 use anyhow::{Context, anyhow};
@@ -116,7 +116,8 @@ pub fn equip_host() -> anyhow::Result<()> {
 }
 
 fn name(part: &str) -> String {
-    format!("{PREFIX}{}", part.trim_start_matches(BY_GUID))
+    // With its prefix, the id of a logical volume would be too long for the device mapper.
+    format!("{PREFIX}{}", devices::id_of(part).unwrap_or(part).trim_start_matches(VOLUME_PREFIX))
 }
 
 /// The device with an open partition's content.
@@ -126,7 +127,9 @@ pub fn inside(part: &str) -> String {
 
 /// The reverse of [`inside`].
 pub fn outside(path: &str) -> Option<String> {
-    Some(format!("{BY_GUID}{}", path.strip_prefix(MAPPER)?.strip_prefix(PREFIX)?))
+    let id = path.strip_prefix(MAPPER)?.strip_prefix(PREFIX)?;
+    let is_partition = id.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+    Some(if is_partition { format!("{BY_GUID}{id}") } else { format!("{BY_ID}{VOLUME_PREFIX}{id}") })
 }
 
 /// The path at which an OSD reads and writes one of its parts.

@@ -12,7 +12,9 @@ mod directories;
 mod disk_jobs;
 mod facts;
 mod gateways;
+mod listing;
 mod luks;
+mod lvm;
 mod mds;
 mod members;
 mod mon;
@@ -36,14 +38,18 @@ mod steward;
 mod system;
 mod takeover;
 mod units;
+mod zap;
 
 pub use disk_jobs::serve as serve_disk_jobs;
 pub use facts::gather;
+pub use listing::list_devices;
 pub use osd::prestart;
 pub use outlook::now_ms;
 pub use prepare::examine;
+pub use setup::BOOTSTRAP_KEYRING;
 pub use smart::collect as collect_smart;
 pub use system::new_uuid;
+pub use zap::{ZapOptions, by_hand as zap_by_hand};
 
 pub use cloud::home as cloud_home;
 
@@ -90,7 +96,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::JoinMon(name, address) => mon::join(name, *address, file(files::MON)?)?,
         Step::DropMon(name) => Ceph::admin()?.drop_mon(name)?,
         Step::GatherKeys => given = mon::gather_keys()?,
-        Step::Zap(path) => osd::zap(path)?,
+        Step::RequireSafeToDestroy(id) => Ceph::admin()?.require_safe_to_destroy(*id)?,
+        Step::Zap(path) => zap::zap(path)?,
         Step::AllowSingleHost => replicas::allow_single_host(&Ceph::admin()?)?,
         Step::SpreadOverHosts(hosts) => replicas::spread(&Ceph::admin()?, *hosts)?,
         Step::RequireHypervisor => cloud::require_hypervisor()?,

@@ -1,10 +1,9 @@
-//! An OSD that exists: its mount, its start, its end, and the wiping of its disks.
+//! An OSD that exists: its mount, its start and its end.
 
-use super::devices::{self, APPEARING, BY_GUID, Device};
+use super::devices::{self, APPEARING, Device, is_lasting_name};
 use super::luks::{self, Lockbox};
-use super::system::{self, exists, give, read_trimmed, run, say, wait};
+use super::system::{self, exists, give, read_trimmed, run, wait};
 use super::{adopt, path_info, records, units};
-use crate::wire::Level;
 use anyhow::{Context, ensure};
 use deploy_core::disks::Record;
 use deploy_core::{Daemon, Failure};
@@ -27,7 +26,7 @@ pub fn check_number_is_free(id: u32, uuid: &str) -> anyhow::Result<()> {
 /// Makes `/var/lib/ceph/osd/ceph-ID` lead to the OSD's files.
 pub fn mount(record: &Record, id: u32) -> anyhow::Result<()> {
     let home = units::home(&Daemon::Osd(id));
-    if !record.home.starts_with(BY_GUID) {
+    if !is_lasting_name(&record.home) {
         let is_linked = system::is_same_file(&home, &record.home);
         return if is_linked { Ok(()) } else { symlink(&record.home, &home).context(home) };
     }
@@ -81,7 +80,7 @@ pub fn prestart(id: u32) -> anyhow::Result<()> {
 
     unlock(&record)?;
     mount(&record, id)?;
-    let mut raw = record.links().filter(|(_, part)| part.starts_with(BY_GUID));
+    let mut raw = record.links().filter(|(_, part)| is_lasting_name(part));
     raw.try_for_each(|(_, part)| give(Device::at(&luks::plain(&record, part))?.path, "ceph"))
 }
 
@@ -128,25 +127,4 @@ pub fn retire(id: u32) -> anyhow::Result<()> {
 
     let records = records::all()?;
     records.iter().filter(|r| r.id == Some(id)).try_for_each(|r| release(r).and_then(|()| records::remove(r)))
-}
-
-pub fn zap(path: &str) -> anyhow::Result<()> {
-    let path_info = path_info::inspect(path, &records::all()?);
-    path_info.check_zap()?;
-
-    // Only half-made OSDs are left as owners.
-    path_info.owners.iter().filter(|r| r.requested.is_encrypted).try_for_each(release)?;
-    Device::at(path)?.zap()?;
-
-    for begun in &path_info.osds {
-        records::remove(begun)?;
-        if let Some(id) = begun.id {
-            say(
-                Level::Warning,
-                &format!("osd.{id} was half made here; to free its number: ceph-deploy osd remove {id}"),
-            );
-        }
-    }
-
-    Ok(())
 }

@@ -4,10 +4,10 @@
 //! whatever the disk is called then, and goes on with it.
 
 use super::cluster::Ceph;
-use super::devices::{BLOCK, BY_GUID, DATA, DB, Device, JOURNAL};
+use super::devices::{BLOCK, BY_GUID, DATA, DB, Device, JOURNAL, is_lasting_name};
 use super::secrets::{self, Secrets};
 use super::system::{self, entries, exists, give, new_uuid, put, read_output, read_trimmed, run, say};
-use super::{adopt, luks, osd, passphrases, path_info, records, setup, units};
+use super::{adopt, luks, lvm, osd, passphrases, path_info, records, setup, units};
 use crate::package::INSTALLED;
 use crate::wire::{Files, Level};
 use anyhow::{Context, ensure};
@@ -47,6 +47,7 @@ pub fn prepare(
     let Some((osd_paths, layout)) = examine(requested, share)? else { return Ok(Files::new()) };
     let ceph = Ceph::login("client.bootstrap-osd", bootstrap)?;
     ceph.query(&["fsid"]).context("the cluster does not take the key client.bootstrap-osd")?;
+    osd_paths.check_level(ceph.format_level())?;
     let key_type = secrets::key_type(&ceph.query(&["mon", "dump"])?);
     let begun = osd_paths.data.osd(share);
     let mut record = begun.cloned().map_or_else(|| begin(requested, share, &osd_paths, key_type), Ok)?;
@@ -98,7 +99,7 @@ fn begin(requested: &Disks, share: u32, osd_paths: &OsdPaths, key_type: KeyType)
     let new_link = || format!("{BY_GUID}{}", new_uuid());
     let name = |path_info: &PathInfo, on_disk: String| match path_info.kind {
         PathKind::Disk => Ok(on_disk),
-        PathKind::Partition => Device::at(&path_info.real)?.link(),
+        PathKind::Partition | PathKind::Volume => Device::at(&path_info.real)?.link(),
         _ => Ok(path_info.real.clone()),
     };
 
@@ -153,13 +154,18 @@ fn clear(record: &Record, secrets: &Secrets, link: &str) -> anyhow::Result<()> {
     let path_info = path_info::inspect(link, &records::all()?);
     ensure!(path_info.owners.contains(record), "{} has got other content: zap it first", path_info.real);
     path_info.check_zap()?;
-    Device::at(link)?.wipe()?;
+    let device = Device::at(link)?;
+    device.wipe()?;
+    if device.is_logical_volume() {
+        lvm::at(link)?.iter().try_for_each(|volume| volume.tag_for_osd(&record.uuid))?;
+    }
+
     secrets.luks.iter().try_for_each(|(lockbox, passphrase)| luks::format(record, link, lockbox, passphrase))
 }
 
 fn make_file_system(record: &Record, secrets: &Secrets, fs_type: Option<&str>) -> anyhow::Result<()> {
     let Record { home, uuid, .. } = record;
-    if !home.starts_with(BY_GUID) {
+    if !is_lasting_name(home) {
         return Ok(());
     }
 
@@ -181,7 +187,7 @@ fn make_store(record: &Record, secrets: &Secrets, id: u32, home: &str) -> anyhow
     run(&["rm", "-f"].into_iter().chain(left.iter().map(String::as_str)).collect::<Vec<_>>())?;
 
     for (name, part) in record.links() {
-        if part.starts_with(BY_GUID) {
+        if is_lasting_name(part) {
             clear(record, secrets, part)?;
         } else {
             put(part, "", 0o600, "ceph")?;

@@ -18,6 +18,8 @@ const CONF: &str = "/etc/ceph/ceph.conf";
 const PUSHED: &str = "/var/lib/loligo/pushed.json";
 /// The package is built here.
 const WORK: &str = "/var/cache/loligo-deploy";
+/// The key with which `ceph-volume` makes OSDs.
+pub const BOOTSTRAP_KEYRING: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
 /// Stock's MDS brings these. Stock's clients stay, since other programs may need them.
 const STOCK_DAEMONS: [&str; 7] =
     ["ceph-mds", "ceph", "ceph-mgr", "ceph-mgr-modules-core", "ceph-mon", "ceph-osd", "ceph-base"];

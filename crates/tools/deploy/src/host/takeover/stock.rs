@@ -1,7 +1,9 @@
 //! Ceph's daemons on this host, from its packages or from cephadm: finding, stopping and retiring them.
 
-use crate::host::system::{self, entries, exists, name_of, read_output, read_trimmed, run};
-use crate::host::{devices, units};
+use crate::host::devices::{self, Device};
+use crate::host::system::{self, entries, exists, name_of, read_output, read_trimmed, run, say};
+use crate::host::{lvm, units};
+use crate::wire::Level;
 use anyhow::{Context, ensure};
 use deploy_core::Failure;
 use deploy_core::takeover::{Kind, StockDaemon};
@@ -92,6 +94,10 @@ pub fn retire(daemon: &StockDaemon) -> anyhow::Result<()> {
     stop(daemon)?;
     if daemon.kind == Kind::Osd {
         disable_activation(&daemon.id)?;
+        // The commit must not stop for this: `disk zap` takes active volumes, too.
+        if let Err(e) = release_devices(&home) {
+            say(Level::Warning, &format!("the volumes of {daemon} stay active: {e:#}"));
+        }
         devices::unmount(&home)?;
     }
 
@@ -100,6 +106,20 @@ pub fn retire(daemon: &StockDaemon) -> anyhow::Result<()> {
     fs::create_dir_all(&removed)?;
     fs::rename(&home, &aside).with_context(|| format!("cannot move {home} to {}", aside.display()))?;
     Ok(fs::File::open(&removed)?.sync_all()?)
+}
+
+/// Closes the mappings of a stopped OSD: dm-crypt on partitions, and its logical volumes.
+fn release_devices(home: &str) -> anyhow::Result<()> {
+    let uuid = read_trimmed(format!("{home}/fsid"))?;
+    for volume in lvm::all()?.iter().filter(|volume| volume.ceph_tag("osd_fsid") == Some(&uuid)) {
+        for kind in ["db", "wal"] {
+            let Some(id) = volume.ceph_tag(&format!("{kind}_uuid")) else { continue };
+            let partition = Device::at(&format!("{}{id}", devices::BY_GUID));
+            partition.iter().try_for_each(Device::close_crypt_mappings)?;
+        }
+        volume.deactivate()?;
+    }
+    Ok(())
 }
 
 /// At each boot, a unit of ceph-volume makes an OSD's folder anew, and starts it.
