@@ -90,6 +90,20 @@ fn check_rights(visibility: &Visibility, rule: &str, new: &api::NetworkSettings)
     visibility.only_admin(rule, &flags.map(|(name, flag)| (name, flag == Some(true))))
 }
 
+/// Only an administrator turns off what only an administrator turns on. Others may repeat a false.
+fn check_none_taken_away(
+    visibility: &Visibility,
+    n: &Network,
+    new: &api::NetworkSettings,
+) -> Result<(), Fault> {
+    let taken_away = [
+        ("shared", n.shared && new.shared == Some(false)),
+        ("router:external", n.external && new.external == Some(false)),
+        ("is_default", n.is_default && new.is_default == Some(false)),
+    ];
+    visibility.only_admin("update_network", &taken_away)
+}
+
 /// Fields that can also change later.
 fn set(
     ctx: &Ctx<'_>,
@@ -205,6 +219,7 @@ pub fn update(
     let mut n = find(&state.network, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_NETWORK)?;
     let Update(new) = body.0?;
     check_rights(&visibility, "update_network", &new.settings)?;
+    check_none_taken_away(&visibility, &n, &new.settings)?;
     let segment = segments::requested(&visibility, "update_network", &new.provider)?;
 
     n.wire = segments::updated(ctx, state, &n, segment)?;

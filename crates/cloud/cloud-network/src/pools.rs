@@ -232,7 +232,8 @@ pub fn update(
     let visibility = Visibility::of(ctx);
     let mut p = find(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_SUBNETPOOL)?;
     let Update(new) = body.0?;
-    visibility.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
+    let sets_default = new.is_default.is_some_and(|is_default| is_default || p.is_default);
+    visibility.only_admin("update_subnetpool", &[("is_default", sets_default)])?;
 
     let old_scope = p.scope.clone();
     set(all, &visibility, &mut p, new)?;
@@ -393,7 +394,8 @@ pub fn update_scope(
     let mut scope =
         find_scope(all, &visibility, ctx.param("id"))?.to_change(ctx, rule::UPDATE_ADDRESS_SCOPE)?;
     let Update(new) = body.0?;
-    visibility.only_admin("update_address_scope", &[("shared", new.shared == Some(true))])?;
+    let sets_shared = new.shared.is_some_and(|shared| shared || scope.shared);
+    visibility.only_admin("update_address_scope", &[("shared", sets_shared)])?;
     scope.name = new.name.unwrap_or(scope.name);
 
     let shared = new.shared.unwrap_or(scope.shared);

@@ -19,13 +19,22 @@ use cloud_state::{Ctx, Halt, Owned, State, ToChange, uuid_of};
 use http_core::Fault;
 use levels::CloudLevel;
 
-/// Who gets a subnet pool takes addresses in its scope, so a third project's scope must be open to it.
-fn check_scope_is_shared(all: &Tables, policy: &RbacPolicy) -> Result<(), Fault> {
+/// Whose address scope a subnet pool may be shared without.
+#[derive(Clone, Copy, PartialEq)]
+enum ExemptScope {
+    None,
+    /// That of the giver or of the taker.
+    OfEitherProject,
+}
+
+/// Who gets a subnet pool takes addresses in its scope, so that scope must be open to it.
+fn check_scope_is_shared(all: &Tables, policy: &RbacPolicy, exempt: ExemptScope) -> Result<(), Fault> {
     let Some(pool) = all.pools.get(&policy.object) else { return Ok(()) };
     let Some(scope) = pool.scope.as_ref().and_then(|id| all.scopes.get(id)) else { return Ok(()) };
 
     let is_own = scope.project == pool.project || scope.project == policy.target;
-    if is_own || scope.shared || grants(all, &scope.id, Access::Shared, &policy.target) {
+    let is_exempt = is_own && exempt == ExemptScope::OfEitherProject;
+    if is_exempt || scope.shared || grants(all, &scope.id, Access::Shared, &policy.target) {
         return Ok(());
     }
     Err(invalid(format!("the target project has no access to the address scope {}", scope.id)))
@@ -150,7 +159,7 @@ fn replace(
             ));
         }
 
-        check_scope_is_shared(all, &new)?;
+        check_scope_is_shared(all, &new, ExemptScope::OfEitherProject)?;
         all.rbac.put(new);
         open |= is_for_all;
     }
@@ -246,6 +255,10 @@ pub fn create(
     let object = new.object_id;
     let target = new.target_tenant;
     let policy = RbacPolicy { id, project, object_type, object, access, target };
+    if ctx.local.options.roles.is_strict(&state.identity) {
+        check_scope_is_shared(all, &policy, ExemptScope::None)?;
+    }
+
     let rendered = json(&policy);
     replace(ctx, state, None, Some(policy))?;
     Ok(Created::new(rendered))

@@ -116,6 +116,7 @@ fn nobody_lends_or_sees_what_is_not_theirs() {
         assert_eq!(rig.w.call(&eve, method, &format!("{TRUSTS}/{trust}{end}"), Value::Null).status, 403);
     }
 
+    assert_eq!(rig.w.ok(&eve, Get, TRUSTS, Value::Null)["trusts"], json!([]));
     assert_eq!(
         rig.w.ok(&eve, Get, &format!("{TRUSTS}?trustor_user_id={}", rig.alice), Value::Null)["trusts"],
         json!([])

@@ -132,3 +132,21 @@ fn a_forwarding_can_be_changed_after_its_port_has_got_a_floating_ip() {
     let change = json!({"port_forwarding": {"external_port": 81}});
     call(scene, "member", &format!("PUT {forwardings}/{id}"), change, 200);
 }
+
+#[test]
+fn an_owner_may_repeat_a_false_but_not_turn_off_what_an_administrator_has_turned_on() {
+    for (kind, collection, field) in [
+        ("network", "networks", "shared"),
+        ("network", "networks", "router:external"),
+        ("address_scope", "address-scopes", "shared"),
+        ("subnetpool", "subnetpools", "is_default"),
+    ] {
+        let scene = &mut Scene::default();
+        let line = format!("PUT /network/v2.0/{collection}/${collection}");
+        let steps =
+            [("member", false, 200), ("admin", true, 200), ("member", false, 403), ("admin", false, 200)];
+        for (user, value, status) in steps {
+            call(scene, user, &line, json!({kind: {field: value}}), status);
+        }
+    }
+}

@@ -189,6 +189,26 @@ fn the_systems_reader_sees_network_agents_only_in_an_upgraded_cloud() {
 }
 
 #[test]
+fn a_new_cloud_shares_a_subnet_pool_only_after_its_address_scope() {
+    for (mut w, is_strict) in new_and_upgraded_clouds() {
+        let scope = w.post("/network/v2.0/address-scopes", json!({"address_scope": {"ip_version": 4}}));
+        let scope = &scope["address_scope"]["id"];
+        let pool = json!({"subnetpool": {"prefixes": ["10.0.0.0/16"], "address_scope_id": scope}});
+        let pool = w.post("/network/v2.0/subnetpools", pool);
+
+        let mut share = |object_type: &str, id: &Value, target: &str| {
+            let policy = json!({"rbac_policy": {
+                "object_type": object_type, "object_id": id, "action": "access_as_shared", "target_tenant": target,
+            }});
+            w.call(&w.admin.clone(), Post, "/network/v2.0/rbac-policies", policy).status
+        };
+        assert_eq!(share("subnetpool", &pool["subnetpool"]["id"], "one"), if is_strict { 400 } else { 201 });
+        assert_eq!(share("address_scope", scope, "other"), 201);
+        assert_eq!(share("subnetpool", &pool["subnetpool"]["id"], "other"), 201);
+    }
+}
+
+#[test]
 fn a_new_cloud_has_barbicans_rule_for_quotas() {
     for (mut w, is_strict) in new_and_upgraded_clouds() {
         w.post("/v3/roles", json!({"role": {"name": "key-manager:service-admin"}}));
