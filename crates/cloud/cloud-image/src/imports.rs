@@ -9,6 +9,7 @@ use cloud_api::image::imports::{
     TaskStatus, Tasks,
 };
 use cloud_api::{Accepted, Success};
+use cloud_state::identity::AssignmentTarget;
 use cloud_state::image::{Image, ImagesBy, Import, Status, Writer};
 use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::Fault;
@@ -101,6 +102,12 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Acc
 pub fn tasks(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tasks>, Halt> {
     let Image { id, owner, import, why, .. } =
         find(ctx, state, ctx.param("image_id"))?.to_change(ctx, rule::GET_TASKS)?;
+
+    // An administrator or a former owner may have made it, with a source that is not this project's to know.
+    let project = AssignmentTarget::Project(owner.clone());
+    let is_own = |import: &Import| !state.identity.roles_at(&import.user, &project).is_empty();
+    let import = import.filter(|import| ctx.caller().is_admin() || is_own(import));
+
     let task = import.map(|import| {
         let (status, message) = match (import.ended, import.failure) {
             (None, _) => (TaskStatus::Processing, why),

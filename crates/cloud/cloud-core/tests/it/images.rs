@@ -177,6 +177,27 @@ fn a_staged_file_counts_when_it_is_imported() {
 }
 
 #[test]
+fn a_project_sees_only_the_imports_of_its_own_users() {
+    let mut w = World::new(1);
+    w.user("u", "member");
+    let owner = w.token("u", "pw", Some("u"));
+    let admin = w.admin.clone();
+
+    for (importer, shown) in [(&owner, 1), (&admin, 0)] {
+        let new = json!({"disk_format": "raw", "container_format": "bare"});
+        let path = format!("/image/v2/images/{}", id(&w.ok(&owner, Post, "/image/v2/images", new)));
+        let (_, flow) = put_file(&mut w, &owner, &format!("{path}/stage"));
+        assert_eq!(end(&mut w, &flow.unwrap(), Ok(content())), 204);
+        w.ok(importer, Post, &format!("{path}/import"), json!({"method": {"name": "glance-direct"}}));
+
+        for (caller, count) in [(&owner, shown), (&admin, 1)] {
+            let tasks = w.ok(caller, Get, &format!("{path}/tasks"), Value::Null);
+            assert_eq!(tasks["tasks"].as_array().unwrap().len(), count);
+        }
+    }
+}
+
+#[test]
 fn an_image_is_visible_to_those_that_it_is_for() {
     let mut w = World::new(1);
     w.user("u", "member");
