@@ -47,6 +47,7 @@ def with_side_effects(calls: Sequence[Call]) -> list[Call]:
         services = changed_services(call, has_own_volumes, is_shelved=not named.isdisjoint(shelved))
         changes = (
             *call.changes,
+            *found_messages(call),
             *(f"{service}/unnamed/" for service in services),
             *offered_volumes(call),
             *imported_backups(call),
@@ -60,6 +61,11 @@ def offered_volumes(call: Call) -> list[str]:
     if not ENDS_TRANSFER.fullmatch(call.operation):
         return []
     return [scope for scope in call.uses if scope.startswith("volume/volume")]
+
+
+def found_messages(call: Call) -> list[str]:
+    """This list names its only message. If it could not be compared, the sides may mean different ones."""
+    return [f"volume/{call.result}/"] if call.operation == "volume GET /messages only" else []
 
 
 def imported_backups(call: Call) -> list[str]:
