@@ -66,7 +66,7 @@ fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
 fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     tasks::finished(state, now, job, outcome);
     snapshot_steps::finished(state, now.into(), job, outcome);
-    snapshots::frozen_images::finished(state, now.into(), job, outcome);
+    snapshots::frozen_image_steps::finished(state, now.into(), job, outcome);
     fence::finished(state, now.into(), job, outcome);
     restores::finished(state, now.into(), job, outcome);
 }

@@ -6,7 +6,9 @@
 //! later one has made.
 
 use crate::ctx::Ctx;
-use crate::identity::{Actor, Assignment, AssignmentTarget, Caller, Grantor, RolesBy, Scope, Tables};
+use crate::identity::{
+    Actor, Assignment, AssignmentTarget, CHANGING_ROLES, Caller, Grantor, RolesBy, Scope, Tables,
+};
 use crate::owned::Owned;
 use http_core::Fault;
 use http_core::query::parse_bool;
@@ -260,9 +262,6 @@ impl Grant {
         }
     }
 }
-
-/// The roles whose holder changes things also if it is a `reader`.
-pub(crate) const CHANGING_ROLES: [&str; 4] = ["member", "_member_", "admin", "service"];
 
 fn may_change(caller: &Caller) -> bool {
     CHANGING_ROLES.iter().any(|role| caller.has(role))

@@ -1,5 +1,5 @@
-//! The actions by which clients attach a volume without the API of `attachments`: they reserve it, ask for its
-//! connection, and then say that they have it.
+//! The actions by which clients attach a volume without the API of `attachments`: they reserve it, ask for
+//! its connection, and then say that they have it.
 
 use crate::actions::save;
 use crate::attachments::{

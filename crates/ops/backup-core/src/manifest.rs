@@ -86,7 +86,7 @@ pub struct Disk {
     /// The RBD snapshot that was read.
     pub snapshot: String,
     pub snapshot_id: u64,
-    /// The seal that the object map had before that snapshot. None if the next backup must not trust the maps.
+    /// The object map's seal before that snapshot. None if the next backup must not trust the maps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub map_seal: Option<u64>,
     /// log2 of the objects' size.

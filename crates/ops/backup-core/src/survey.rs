@@ -1,7 +1,8 @@
 //! Which packs are compared with a listing of the store, and when one counts as lost.
 //!
-//! A store of 50 TB has 12 million packs, so a large store is listed whole only when that is cheap beside what
-//! was stored since. Otherwise a sample is listed. Ids are hashes, so a loss of many packs shows in any sample.
+//! A store of 50 TB has 12 million packs, so a large store is listed whole only when that is cheap beside
+//! what was stored since. Otherwise a sample is listed. Ids are hashes, so a loss of many packs shows in any
+//! sample.
 
 use crate::Id;
 use serde::{Deserialize, Serialize};

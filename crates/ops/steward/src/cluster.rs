@@ -18,6 +18,9 @@ use tokio::time::timeout;
 /// Monitors that need longer have no quorum.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Says how long a request may wait for the OSDs.
+pub(crate) const TIMEOUT_OPTION: &str = "rados_osd_op_timeout";
+
 /// Keys with their new values; `None` removes one.
 pub type Changes = BTreeMap<String, Option<String>>;
 

@@ -2,8 +2,7 @@
 //! logins, so it needs no setting and no right of its own there.
 
 use crate::cloud;
-use crate::cluster::{self, Cluster};
-use crate::stalls::TIMEOUT_OPTION;
+use crate::cluster::{self, Cluster, TIMEOUT_OPTION};
 use anyhow::{Context, anyhow, ensure};
 use backup_api::PoolLogin;
 use backup_core::Key;

@@ -1,7 +1,7 @@
 //! A request for an unfound object, or to a PG that is not active, waits for ever. A run says so, and gives
 //! the request up in the end, so that one disk keeps neither the others nor the next runs from being saved.
 
-use crate::Cluster;
+use crate::cluster::{Cluster, TIMEOUT_OPTION};
 use crate::full_pools::full_pools;
 use backup::Wait;
 use fs_client::Mount;
@@ -12,8 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use steward_core::STALLED;
 
-pub(crate) const TIMEOUT_OPTION: &str = "rados_osd_op_timeout";
-/// Unless that option is set. It outlasts an OSD's restart.
+/// Unless [`TIMEOUT_OPTION`] is set. It outlasts an OSD's restart.
 const PATIENCE: Duration = Duration::from_secs(300);
 /// A request is late after so long, as in `SLOW_OPS`.
 const LATE: Duration = Duration::from_secs(30);

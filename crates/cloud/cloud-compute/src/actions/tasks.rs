@@ -318,7 +318,8 @@ fn bury(state: &mut State, mut s: Server, now: Timestamp) {
 /// The present step fails, or takes too long. How much of that is shown depends on what is at stake.
 pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
     if let Some(image) = frozen_images::being_copied(&s) {
-        return frozen_images::abort(state, now, s, &image, why);
+        frozen_images::give_up(state, now, &mut s, &image, why);
+        return advance(state, s, now);
     }
 
     let Some(task) = &mut s.task else { return };

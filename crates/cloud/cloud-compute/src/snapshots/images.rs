@@ -3,7 +3,7 @@
 //! A root disk of its own is copied. A server that starts from a volume gets a snapshot of each volume, and
 //! an empty image that lists them. `image_volumes` makes volumes of that list again.
 
-use super::frozen_images;
+use super::frozen_image_steps;
 use crate::actions::action_steps::{begin, check, root};
 use crate::guests::guest;
 use crate::{common, hardware, other_services};
@@ -102,11 +102,12 @@ fn respond(ctx: &Ctx<'_>, image: String) -> Response {
 /// `createImage`.
 pub fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateImage) -> Response {
     check(&s, "createImage", STATES)?;
-    frozen_images::check(state, &s)?;
+    frozen_image_steps::check(state, &s)?;
     let image = begin_image(ctx, state, &s, &args.name, "snapshot", args.metadata)?;
     let task_state = if root(&s).is_some() { TaskState::ImageUploading } else { TaskState::ImageSnapshot };
     let then = Some(s.vm_state);
-    let steps = frozen_images::steps(state, &s, &image).into_iter().map(|step| (task_state, step)).collect();
+    let steps =
+        frozen_image_steps::steps(state, &s, &image).into_iter().map(|step| (task_state, step)).collect();
     begin(ctx, state, s, "createImage", steps, then);
     respond(ctx, image)
 }
@@ -116,7 +117,7 @@ pub fn create_backup(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateBa
     let CreateBackup { name, backup_type, rotation, mut metadata } = args;
     check(&s, "createBackup", STATES)?;
     state.check_level(CloudLevel::V2, "a backup of a server")?;
-    frozen_images::check(state, &s)?;
+    frozen_image_steps::check(state, &s)?;
 
     // The rotation finds its images by these.
     metadata.retain(|key, _| key != "image_type" && key != "instance_uuid");
@@ -124,7 +125,7 @@ pub fn create_backup(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateBa
 
     let image = begin_image(ctx, state, &s, &name, "backup", metadata)?;
     let project = ctx.caller().project().unwrap_or_default().to_owned();
-    let mut steps = frozen_images::steps(state, &s, &image);
+    let mut steps = frozen_image_steps::steps(state, &s, &image);
     steps.push(Step::Rotate { project, backup_type, keep: rotation });
 
     let steps = steps.into_iter().map(|step| (TaskState::ImageBackup, step)).collect();

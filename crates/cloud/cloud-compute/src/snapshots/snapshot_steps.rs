@@ -4,7 +4,7 @@
 //! snapshot's content, or all have their former content again. Meanwhile the task refuses every action that
 //! could start the guest, and the volumes are held.
 
-use super::{frozen_images, snapshot_disks};
+use super::{frozen_image_steps, snapshot_disks};
 use crate::actions::tasks;
 use crate::hardware;
 use crate::servers::history;
@@ -155,7 +155,7 @@ pub(super) fn ask_guest(
 pub fn follow_guests(state: &mut State, hosts: &Hosts, now: Utime) {
     for server in state.compute.servers.by(ServersBy::GuestAgent).map(Owned::for_cloud).collect::<Vec<_>>() {
         let Some((mut snapshot, stage)) = present(state, &server) else {
-            frozen_images::follow(state, hosts, now, server);
+            frozen_image_steps::follow(state, hosts, now, server);
             continue;
         };
         let Some(file_systems) = ask_guest(hosts, now, &server, &snapshot.id, stage) else { continue };

@@ -5,12 +5,14 @@ use super::grantor::Grantor;
 use super::password_rules::Authorization;
 use super::rows::{Actor, Assignment, AssignmentTarget, Credential, Project, Tables, User};
 use super::token::{Scope, Token, micros};
-use crate::rights::CHANGING_ROLES;
 use crate::state::State;
 use crate::timestamp::Timestamp;
 use http_core::{Method, path_fits};
 use std::collections::BTreeSet;
 use types::Utime;
+
+/// The roles whose holder changes things also if it is a `reader`.
+pub(crate) const CHANGING_ROLES: [&str; 4] = ["member", "_member_", "admin", "service"];
 
 /// Levels of projects, and so the longest path to the root.
 pub const DEPTH_MAX: usize = 5;
