@@ -74,7 +74,7 @@ fn json(all: &Tables, visibility: &Visibility, p: &QosPolicy) -> Json {
         name: p.name.clone(),
         description: p.meta.description.clone(),
         shared: p.shared || visibility.is_granted(all, &p.id),
-        is_default: p.is_default,
+        is_default: p.is_default && visibility.owns(&p.project),
         rules: rules.collect(),
         tags: p.meta.tags.clone(),
         revision_number: p.meta.revision,

@@ -225,6 +225,10 @@ fn a_ports_policy_goes_before_its_networks_and_an_imposed_one_stays() {
     );
     assert_eq!(play(s, &script)["network"]["qos_policy_id"], s.names["$policies"]);
     assert_eq!(limits(s), [Some(9), None]);
+
+    play(s, r#"admin 200 PUT qos/policies/$policies {"policy":{"shared":true}}"#);
+    assert_eq!(play(s, "member 200 GET qos/policies/$policies")["policy"]["is_default"], true);
+    assert_eq!(play(s, "stranger 200 GET qos/policies/$policies")["policy"]["is_default"], false);
 }
 
 #[test]
