@@ -1,7 +1,7 @@
-"""How calls of identity and of the network depend on things that they do not name.
+"""How calls depend on things that they do not name.
 
 The draw links only the things that were used in one call. But a floating IP needs whichever router leads to its port,
-and a new application credential takes an access rule that its user already has.
+a new application credential takes an access rule that its user already has, and a new volume its project's default type.
 """
 
 import re
@@ -24,6 +24,8 @@ DEFAULT_GROUP = re.compile(r"/(os-)?security-groups/@\{security_group_[ab]\.id\}
 def with_dependencies(calls: Sequence[Call], theirs: Transcript) -> list[Call]:
     """It also adds the traits `port=interface`, `port=floating` and `group=default`, which tell what a path names."""
     roles: dict[str, set[str]] = {}
+    # By the path that has set it: the scopes of a project's default type.
+    default_types: dict[str, tuple[str, ...]] = {}
     widened = []
     for call, answer in zip(calls, theirs, strict=True):
         path = call.arguments.get("path", "")
@@ -39,11 +41,17 @@ def with_dependencies(calls: Sequence[Call], theirs: Transcript) -> list[Call]:
 
         if call.operation.endswith("/application_credentials") and has_trait(call, "method"):
             uses.append("identity/access_rule")
+        if call.operation.startswith("identity DELETE /users/{me}/access_rules/"):
+            uses.append("identity/application_credential")
+        if re.fullmatch("volume POST /volumes( .*)?", call.operation) and not has_trait(call, "volume_type"):
+            uses += [scope for scopes in default_types.values() for scope in scopes]
         if re.fullmatch("identity (GET|DELETE) /auth/tokens", call.operation):
             uses.append("identity/group")
         if DEFAULT_GROUP.fullmatch(path):
             traits.append("group=default")
 
+        if answer and answer.is_success and re.match("volume (PUT|DELETE) .*/default-types/", call.operation):
+            default_types[path] = tuple(scope for scope in call.uses if scope.startswith("volume/volume_type"))
         if answer and answer.is_success and (role := role_given(call)):
             for name in REFERENCE.findall(" ".join(trait for trait in call.traits if trait.startswith("port_id="))):
                 roles.setdefault(name, set()).add(role)

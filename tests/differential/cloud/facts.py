@@ -70,7 +70,7 @@ def of_body(body: Any, names: Names, is_ordered: bool) -> dict[str, str]:
             yield path, json.dumps(value) if is_ambiguous else mask(path, names.symbolic(str(value)))
 
     def items(values: list[Any], path: str) -> Iterator[tuple[str, str]]:
-        is_page = is_ordered and path.count("/") == 1
+        is_page = is_ordered and isinstance(body, dict) and any(values is outermost for outermost in body.values())
         if is_page:
             # Random ids decide among equal names.
             values = [{"name": item["name"]} if item.get("name", "?") in SHARED_NAMES else item for item in values]
