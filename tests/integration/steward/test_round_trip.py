@@ -93,6 +93,9 @@ def test_a_deleted_server_returns_with_its_hardware_cards_and_disks(site, projec
         ),
         project.create("network", "/ports", "port", network_id=names["office.id"]),
     ]
+    shared = project.create("network", "/floatingips", "floatingip", floating_network_id=names["public"])
+    forwarding = {"protocol": "tcp", "external_port": 80, "internal_port": 81, "internal_port_id": ports[1]}
+    project.create("network", f"/floatingips/{shared}/port_forwardings", "port_forwarding", **forwarding)
     project.create("network", "/floatingips", "floatingip", floating_network_id=names["public"], port_id=ports[1])
 
     archive = project.create("volume", "/volumes", "volume", size=1)

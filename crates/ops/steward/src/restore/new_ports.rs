@@ -268,14 +268,7 @@ impl NewPort<'_> {
         let port = self.show().await?;
         let has = |address: &&str| items(&port["fixed_ips"]).iter().any(|it| it["ip_address"] == *address);
 
-        for saved in &card.floating_ips {
-            let Some(id) = self.free_floating_ip(&saved.id, "floating_ips").await? else { continue };
-            let address = Some(saved.fixed_address.as_str()).filter(has);
-            if let Err(refusal) = attempt(user.bind_floating_ip(&id, &self.id, address)).await? {
-                self.explain("floating_ips", &refusal.message);
-            }
-        }
-
+        // These come first: an address that has a floating IP takes no new forwarding.
         for saved in &card.port_forwardings {
             let Some(id) = self.free_floating_ip(&saved.floating_ip, "port_forwardings").await? else {
                 continue;
@@ -291,6 +284,14 @@ impl NewPort<'_> {
 
             if let Err(refusal) = attempt(user.recreate_port_forwarding(&id, fields)).await? {
                 self.explain("port_forwardings", &refusal.message);
+            }
+        }
+
+        for saved in &card.floating_ips {
+            let Some(id) = self.free_floating_ip(&saved.id, "floating_ips").await? else { continue };
+            let address = Some(saved.fixed_address.as_str()).filter(has);
+            if let Err(refusal) = attempt(user.bind_floating_ip(&id, &self.id, address)).await? {
+                self.explain("floating_ips", &refusal.message);
             }
         }
         Ok(())
