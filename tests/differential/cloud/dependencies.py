@@ -49,6 +49,9 @@ def with_dependencies(calls: Sequence[Call], theirs: Transcript) -> list[Call]:
             uses.append("identity/group")
         if DEFAULT_GROUP.fullmatch(path):
             traits.append("group=default")
+            if has_trait(call, "stateful"):
+                # A port that names no group is in this one.
+                uses.append("network/port")
 
         if answer and answer.is_success and re.match("volume (PUT|DELETE) .*/default-types/", call.operation):
             default_types[path] = tuple(scope for scope in call.uses if scope.startswith("volume/volume_type"))
