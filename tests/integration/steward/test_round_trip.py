@@ -129,6 +129,19 @@ def test_a_deleted_server_returns_with_its_hardware_cards_and_disks(site, projec
     assert judge(before, observe.see_server(site, restore["item_id"]), Result(True, [], restore["notes"]), False) == []
 
 
+def test_a_controller_returns_whose_last_disk_was_detached(site, project):
+    volume = project.create("volume", "/volumes", "volume", size=1)
+    disk = {"source_type": "volume", "destination_type": "volume", "uuid": volume, "disk_bus": "scsi"}
+    server = project.server(block_device_mapping_v2=[disk])
+    project.delete("compute", f"/servers/{server}/os-volume_attachments/{volume}")
+
+    restore = project.user.restore(project.save("server", server), "new")
+    site.settle()
+
+    assert restore["left_out"] == []
+    assert project.on_host(restore["item_id"])["hardware"]["scsi_model"] == "virtio-scsi"
+
+
 def test_what_has_not_come_back_is_named_and_fails_the_command(site, project, tmp_path):
     server = project.server(networks=[{"uuid": project.names["office.id"]}])
     [card] = observe.see_server(site, server).cards

@@ -192,6 +192,11 @@ pub fn restore(state: &mut State, s: &mut Server, image: &Properties, saved: &Pr
     machine.cpu = saved.machine.cpu;
     machine.pvpanic &= saved.machine.pvpanic;
 
+    // The controller that a disk has brought stays when the disk goes.
+    if saved.machine.scsi_model.as_deref() == Some(profile::SCSI_MODEL) {
+        machine.scsi_model.get_or_insert_with(|| profile::SCSI_MODEL.into());
+    }
+
     drives::assign_targets(state, s, true)?;
     s.disks.iter().for_each(|disk| other_services::renamed(state, disk));
     Ok(())
