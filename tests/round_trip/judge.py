@@ -26,6 +26,8 @@ OWN = re.compile(
 SUMMARIES = re.compile(
     r"server/(addresses|security_groups|os-extended-volumes:volumes_attached|OS-EXT-SRV-ATTR:root_device_name)"
     r"|host/guest/(floating_ip|security_groups)|volume/attachments|host/image"
+    # It joins the port's `hostname` with its network's domain, which is no part of a server.
+    r"|port/dns_assignment/fqdn"
 )
 # The fact that a fact follows, if that has another name.
 FOLLOWS = {
