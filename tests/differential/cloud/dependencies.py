@@ -41,10 +41,19 @@ def with_dependencies(calls: Sequence[Call], theirs: Transcript) -> list[Call]:
 
         if call.operation.endswith("/application_credentials") and has_trait(call, "method"):
             uses.append("identity/access_rule")
+        if call.operation.startswith("identity GET /users/{me}/access_rules/"):
+            # Its id was taken from a list, in which either side may have kept an older rule.
+            uses.append("identity/access_rule")
         if call.operation.startswith("identity DELETE /users/{me}/access_rules/"):
             uses.append("identity/application_credential")
         if re.fullmatch("volume POST /volumes( .*)?", call.operation) and not has_trait(call, "volume_type"):
             uses += [scope for scopes in default_types.values() for scope in scopes]
+        if call.operation == "volume POST /groups/action" and has_trait(call, "group_snapshot_id"):
+            # Cinder lets a transfer take the snapshots out of it.
+            uses += ["volume/transfer", "volume/old_transfer"]
+        if re.match("volume PUT /os-quota-(class-)?sets/", call.operation):
+            # The answer has limits for each type.
+            uses.append("volume/volume_type")
         if re.fullmatch("identity (GET|DELETE) /auth/tokens", call.operation):
             uses.append("identity/group")
         if DEFAULT_GROUP.fullmatch(path):
