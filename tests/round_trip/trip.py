@@ -11,7 +11,7 @@ from harness import process
 from harness.backups import API
 from harness.built import LOLIGO
 from harness.cluster import loligo
-from harness.wait import wait_until
+from harness.wait import wait_for, wait_until
 from round_trip import observe
 from round_trip.builder import Builder
 from round_trip.judge import Result, judge, judge_others
@@ -21,7 +21,7 @@ from round_trip.site import STORE, Site
 # All that the manual lets a restore leave out although nothing that it needs has gone.
 LIMITS = re.compile(r"trunk_details|only the network's owner may choose it|disallowed by policy")
 # The action that ends each status in which a server cannot be stopped.
-RESUMPTIONS = {"PAUSED": "unpause", "SUSPENDED": "resume", "RESCUE": "unrescue", "VERIFY_RESIZE": "confirmResize"}
+RESUMPTIONS = {"PAUSED": "unpause", "SUSPENDED": "resume", "RESCUE": "unrescue"}
 
 
 class Refused(Exception):
@@ -81,12 +81,23 @@ class Trip:
         self.site.ask("compute", "POST", f"/servers/{server}/action", {action: None})
         self.site.settle()
 
+    def confirm_resize(self, server: str) -> None:
+        """As in Nova, a confirmation shows no task. So a drawn one may be under way, and this one is then refused."""
+        self.site.request("admin", "compute", "POST", f"/servers/{server}/action", {"confirmResize": None})
+
+        def is_resized() -> bool:
+            return self.site.ask("compute", "GET", f"/servers/{server}")["server"]["status"] == "VERIFY_RESIZE"
+
+        wait_for("the confirmation of a resize", is_resized, False)
+
     def stop_all(self) -> None:
         for server in self.site.servers():
             if server["locked"]:
                 self.act(server["id"], "unlock")
             if server["status"] in RESUMPTIONS:
                 self.act(server["id"], RESUMPTIONS[server["status"]])
+            if server["status"] == "VERIFY_RESIZE":
+                self.confirm_resize(server["id"])
 
         for server in self.site.servers():
             if server["status"] == "ACTIVE":
