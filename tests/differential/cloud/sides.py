@@ -44,6 +44,12 @@ class Session:
     project: str
 
 
+def is_page_by_chance(call: Call) -> bool:
+    """An administrator sees several groups called `default`, so random ids decide what follows one of them."""
+    is_behind_default = any(re.fullmatch(r"marker=@\{security_group_[ab]\.id\}", trait) for trait in call.traits)
+    return call.caller == "admin" and is_behind_default
+
+
 class Cloud(Side):
     """What both sides do alike."""
 
@@ -139,7 +145,7 @@ class Cloud(Side):
 
         is_ordered = any(key.startswith("sort") for key in query)
         # What a cloud tells about its own software and machines is its own.
-        is_compared = not isinstance(response.body, bytes) and "about" not in call.traits
+        is_compared = not isinstance(response.body, bytes) and "about" not in call.traits and not is_page_by_chance(call)
         found = facts.of_body(response.body, names, is_ordered) if is_compared else {}
         if call.operation.endswith("/file"):
             found["length"] = str(len(response.body))
