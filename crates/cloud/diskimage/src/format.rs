@@ -84,7 +84,7 @@ impl Format {
     }
 
     /// The format of a file that begins like this.
-    pub(crate) fn of(head: &[u8]) -> Result<Format, Refusal> {
+    pub fn of(head: &[u8]) -> Result<Format, Refusal> {
         let shown =
             |(_, at, bytes): &&(Format, usize, &[u8])| head.get(*at..).is_some_and(|h| h.starts_with(bytes));
         let mut found: Vec<Format> = SIGNS.iter().filter(shown).map(|(format, ..)| *format).collect();

@@ -105,7 +105,7 @@ impl Inspector {
             return Err(Refusal::Mismatch { declared: format, found }.into());
         }
 
-        let virtual_size = formats::open(format, &mut self.file)?.size();
+        let virtual_size = formats::open(format, formats::Scope::Whole, &mut self.file)?.size();
         Ok(Image { format, virtual_size })
     }
 }

@@ -1,7 +1,7 @@
 //! [`Reader`]: which bytes of a file are the disk's, in the order of the disk.
 
 use crate::extent::{Extent, Source};
-use crate::formats::{self, Layout, Run};
+use crate::formats::{self, Layout, Run, Scope};
 use crate::pieces::{Need, Pieces, Stop};
 use crate::{Format, Refusal, Refused};
 use bytes::Bytes;
@@ -29,6 +29,7 @@ pub enum Step {
 #[derive(Debug)]
 pub struct Reader {
     format: Format,
+    scope: Scope,
     file: Pieces,
     layout: Option<Box<dyn Layout>>,
     /// The disk is known up to here.
@@ -43,7 +44,12 @@ impl Reader {
     /// A reader of a file that has this length. The [`Inspector`](crate::Inspector) found the format.
     pub fn new(format: Format, length: u64) -> Reader {
         let file = Pieces::new(Some(length.min(i64::MAX as u64)));
-        Reader { format, file, layout: None, at: 0, used: 0, last: None }
+        Reader { format, scope: Scope::Whole, file, layout: None, at: 0, used: 0, last: None }
+    }
+
+    /// A reader of one sparse file of a split VMDK. Its caller has read the descriptor that names the file.
+    pub fn of_vmdk_part(length: u64) -> Reader {
+        Reader { scope: Scope::Part, ..Reader::new(Format::Vmdk, length) }
     }
 
     /// The size of the disk. It is known before the first extent comes.
@@ -95,7 +101,7 @@ impl Reader {
     fn run(&mut self) -> Result<Option<Extent>, Stop> {
         let layout = match &self.layout {
             Some(layout) => layout,
-            None => self.layout.insert(formats::open(self.format, &mut self.file)?),
+            None => self.layout.insert(formats::open(self.format, self.scope, &mut self.file)?),
         };
         let left = layout.size() - self.at;
         if left == 0 {

@@ -36,6 +36,14 @@ impl Run {
     }
 }
 
+/// How much of a disk a file has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Whole,
+    /// One sparse extent of a VMDK whose descriptor is another file.
+    Part,
+}
+
 /// An image that is open.
 pub(crate) trait Layout: Debug + Send + Sync {
     /// Size of the disk.

@@ -11,14 +11,14 @@ mod vmdk;
 use crate::pieces::{Pieces, Stop};
 use crate::{Format, Refusal};
 use layout::Flat;
-pub(crate) use layout::{Layout, Run};
+pub(crate) use layout::{Layout, Run, Scope};
 
 /// Reads the headers of an image and checks them.
-pub(crate) fn open(format: Format, file: &mut Pieces) -> Result<Box<dyn Layout>, Stop> {
+pub(crate) fn open(format: Format, scope: Scope, file: &mut Pieces) -> Result<Box<dyn Layout>, Stop> {
     Ok(match format {
         Format::Raw | Format::Gpt | Format::Iso | Format::Luks => Box::new(Flat(file.length()?)),
         Format::Qcow2 => Box::new(qcow2::Qcow2::open(file)?),
-        Format::Vmdk => Box::new(vmdk::Vmdk::open(file)?),
+        Format::Vmdk => Box::new(vmdk::Vmdk::open(file, scope)?),
         Format::Vhd => vhd::open(file)?,
         Format::Vhdx => Box::new(vhdx::Vhdx::open(file)?),
         Format::Vdi => Box::new(vdi::Vdi::open(file)?),

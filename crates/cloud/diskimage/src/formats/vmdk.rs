@@ -5,7 +5,7 @@
 //! a footer, a second header near its end.
 
 use super::descriptor;
-use super::layout::{Layout, Run};
+use super::layout::{Layout, Run, Scope};
 use crate::extent::{Codec, Packed};
 use crate::pieces::{Pieces, Stop, field, sector};
 use crate::{Format, Refusal};
@@ -40,7 +40,7 @@ pub(crate) struct Vmdk {
 }
 
 impl Vmdk {
-    pub fn open(file: &mut Pieces) -> Result<Vmdk, Stop> {
+    pub fn open(file: &mut Pieces, scope: Scope) -> Result<Vmdk, Stop> {
         let mut head: [u8; 512] = file.field(0)?;
         if !head.starts_with(SPARSE) {
             // Text that names other files, or a part of a disk that has such text elsewhere.
@@ -60,19 +60,7 @@ impl Vmdk {
             return Err(Refusal::DataFile.into());
         }
 
-        let text = long(&head, 28);
-        let text_length = sector(long(&head, 36))?;
-        if text != 1 || text_length > DESCRIPTOR_MAX {
-            return Err(Refusal::Malformed("the place of the VMDK descriptor").into());
-        }
-
-        let text = file.get(512, text_length as usize)?;
-        if text.len() < QEMU_READS && !text.contains(&0) {
-            // QEMU would read on behind it.
-            return Err(Refusal::Malformed("the end of the VMDK descriptor").into());
-        }
-
-        descriptor::check(text)?;
+        check_descriptor(&head, file, scope)?;
         if long(&head, 56) == AT_END {
             head = footer(&head, file)?;
         }
@@ -105,6 +93,31 @@ impl Vmdk {
         // At least one sector of the file is this grain's.
         Run::packed(Packed { offset, length, codec, cluster: self.grain as usize, extent_length }, 512)
     }
+}
+
+/// Checks the descriptor behind the header. A part of a split disk needs none.
+fn check_descriptor(head: &[u8; 512], file: &mut Pieces, scope: Scope) -> Result<(), Stop> {
+    let position = u64::from_le_bytes(field(head, 28));
+    if scope == Scope::Part && position == 0 {
+        return Ok(());
+    }
+
+    let length = sector(u64::from_le_bytes(field(head, 36)))?;
+    if position != 1 || length > DESCRIPTOR_MAX {
+        return Err(Refusal::Malformed("the place of the VMDK descriptor").into());
+    }
+
+    let text = file.get(512, length as usize)?;
+    if text.len() < QEMU_READS && !text.contains(&0) {
+        // QEMU would read on behind it.
+        return Err(Refusal::Malformed("the end of the VMDK descriptor").into());
+    }
+
+    // QEMU leaves room for one in each part.
+    if scope == Scope::Part && text.starts_with(&[0]) {
+        return Ok(());
+    }
+    Ok(descriptor::check(text)?)
 }
 
 /// The header near the end, which must not differ from the first one but for the directory's position.
