@@ -1,7 +1,7 @@
 //! [`Api`]: a session with the cloud, and the renewal of its token.
 
 use crate::login::{SUBJECT_TOKEN, TOKENS};
-use crate::{Auth, Error, LocalFuture, Request, Transport};
+use crate::{Auth, Error, LocalFuture, Named, Request, Transport};
 use cloud_api::identity::{Project, Token, User};
 use cloud_api::{Decode, IdOf};
 use http_core::{Answer, Method};
@@ -77,6 +77,12 @@ impl Api {
     /// A session of another token, on the same transport.
     pub fn for_token(&self, token: &str) -> Api {
         Api::with_token(self.transport.clone(), token)
+    }
+
+    /// A session of the same login in another project, in which its user needs a role.
+    pub fn in_project(&self, project: &IdOf<Project>) -> LocalFuture<'static, Result<Api, Error>> {
+        let auth = self.auth.clone().unwrap_or_else(|| Auth::token(&self.token()));
+        Api::open(self.transport.clone(), auth.scoped_to(Named::Id(project.as_str())))
     }
 
     /// The cloud's `HOST:PORT`.

@@ -21,7 +21,7 @@ use cloud_api::{Decode, IdOf, Json};
 use http_core::Method;
 use serde_json::json;
 
-/// A public flavor to create.
+/// A flavor to create.
 #[derive(Clone, Copy)]
 pub struct FlavorSpec<'a> {
     pub id: &'a str,
@@ -147,6 +147,15 @@ impl Api {
     pub fn create_flavor(&self, flavor: FlavorSpec<'_>) -> Call<'_, IdOf<Flavor>> {
         let FlavorSpec { id, name, vcpus, ram_mib, disk_gib } = flavor;
         self.create(json!({"id": id, "name": name, "vcpus": vcpus, "ram": ram_mib, "disk": disk_gib}))
+    }
+
+    /// Makes a flavor that projects can use only after [`Api::share_flavor`].
+    pub fn create_private_flavor(&self, flavor: FlavorSpec<'_>) -> Call<'_, IdOf<Flavor>> {
+        let FlavorSpec { id, name, vcpus, ram_mib, disk_gib } = flavor;
+        self.create(json!({
+            "id": id, "name": name, "vcpus": vcpus, "ram": ram_mib, "disk": disk_gib,
+            "os-flavor-access:is_public": false,
+        }))
     }
 
     /// Lets a project use a private flavor, or no longer.
