@@ -17,7 +17,7 @@ from harness.cloud import Login
 from harness.cluster import Cluster
 from harness.hooks import CLUSTERS, LAB_FOLDERS
 from harness.network_lab import temporary_wire
-from harness.process import Background
+from harness.process import Background, run
 
 
 @pytest.fixture(autouse=True)
@@ -41,6 +41,19 @@ def background(tmp_path: Path) -> Iterator[Background]:
     processes = Background(tmp_path)
     yield processes
     processes.stop_all()
+
+
+@pytest.fixture
+def emulated(tmp_path):
+    """Hides KVM in the mounts of this run, as the demo does. `up` would else build a guest to try it."""
+    has_kvm = Path("/dev/kvm").exists()
+    if has_kvm:
+        (tmp_path / "kvm").touch(mode=0)
+        run("mount --bind", tmp_path / "kvm", "/dev/kvm")
+
+    yield
+    if has_kvm:
+        run("umount /dev/kvm")
 
 
 @pytest.fixture(scope="session")

@@ -1,4 +1,4 @@
-"""A small real guest: Debian's kernel with busybox and one script, on a disk that UEFI boots."""
+"""A small real guest: Debian's kernel with busybox and one script, on a disk that UEFI or a BIOS boots."""
 
 import re
 import shutil
@@ -9,7 +9,10 @@ from harness.process import run
 
 
 def make_disk(init: str, module_names: str) -> bytes:
-    """A FAT file system, whose script the firmware's shell runs. Its parts are left in the working directory."""
+    """A FAT file system, whose script the firmware's shell runs, and with syslinux for a BIOS.
+
+    Its parts are left in the working directory.
+    """
     [version] = [modules.name for modules in (GUEST_KERNEL / "lib/modules").iterdir()]
     root = Path("root").absolute()
     modules = root / "lib/modules" / version
@@ -28,6 +31,8 @@ def make_disk(init: str, module_names: str) -> bytes:
     shutil.copy(GUEST_KERNEL / f"boot/vmlinuz-{version}", "linux.efi")
     flags = "initrd=initrd console=ttyS0 quiet panic=-1 no_timer_check cryptomgr.notests mitigations=off"
     Path("startup.nsh").write_text(f"fs0:\r\nlinux.efi {flags}\r\n")
+    Path("syslinux.cfg").write_text(f"DEFAULT guest\nLABEL guest\nLINUX linux.efi\nAPPEND {flags}\n")
     run("mkfs.fat -C disk 24576")
-    run("mcopy -i disk linux.efi initrd startup.nsh ::")
+    run("mcopy -i disk linux.efi initrd startup.nsh syslinux.cfg ::")
+    run("syslinux --install disk")
     return Path("disk").read_bytes()
