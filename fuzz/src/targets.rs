@@ -147,6 +147,11 @@ pub const ALL: &[Target] = &[
     Target { name: "public_keys", run: Quiet(public_keys::run), samples: public_keys::samples },
     Target { name: "join_file", run: Quiet(cloud::join_file::fuzz), samples: cloud::join_file::samples },
     Target { name: "cluster_file", run: Quiet(cluster_file::run), samples: cluster_file::samples },
+    Target {
+        name: "vmware_files",
+        run: Telling(|data| vec![import_core::vmware::fuzz::run(data) as u64]),
+        samples: import_core::vmware::fuzz::samples,
+    },
     Target { name: "metadata_path", run: Quiet(metadata::run), samples: metadata::samples },
     Target {
         name: "libvirt",

@@ -1,7 +1,7 @@
 //! What `loligo import` sends to the cloud, made of what a source has.
 //!
 //! Ring 2. The cloud's side is `cloud-import`.
-//! - [`clouds`], [`hashes`], [`proxmox`]: the files that an operator gives. [`text`]: their encodings.
+//! - [`clouds`], [`hashes`], [`proxmox`], [`vmware`]: the files that an operator gives. [`text`]: their encodings.
 //! - [`Plan`]: the records, in their order. [`openstack`]: joins a source's lists with the pools' images.
 //! - `default_domain`: what comes of a source whose Default domain is disabled.
 //! - [`handover`]: finds the servers that a handover would cut off.
@@ -13,6 +13,7 @@ pub mod hashes;
 pub mod openstack;
 mod plan;
 pub mod proxmox;
+pub mod vmware;
 
 pub use plan::{Finding, Plan, Pools, batches};
 
@@ -37,7 +38,7 @@ fn check(holds: bool, otherwise: &str) -> Result<(), String> {
 }
 
 /// An id that is the same in each run, for a part of a record that has none at the source.
-fn derived_id(owner: &str, what: &str) -> String {
+pub fn derived_id(owner: &str, what: &str) -> String {
     let digest = Sha256::digest(format!("{owner} {what}"));
     uuid::Builder::from_random_bytes(std::array::from_fn(|n| digest[n])).into_uuid().to_string()
 }

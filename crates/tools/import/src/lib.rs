@@ -1,19 +1,22 @@
-//! `loligo import`: takes another cloud over, and leaves its disks where they are.
+//! `loligo import`: takes another cloud over, and leaves its disks where they are. Only VMware's are copied.
 //!
 //! Ring 4. `docs/operate/moving-from-openstack.md` is its manual.
 //! - `source`: a session with an OpenStack, with retries. `openstack`: all that is read of it.
 //!   `left_behind`: what is only named.
-//! - `proxmox`: finds a guest's resources here. `target`: this cloud. `handover`: the steps after the
+//! - `proxmox`: finds a guest's resources here. `vmware`: copies a VM. `names`: what flags name.
+//! - `target`: this cloud. `handover`: the steps after the
 //!   records. `report`: the output.
 
 mod files;
 mod handover;
 mod left_behind;
+mod names;
 mod openstack;
 mod proxmox;
 mod report;
 mod source;
 mod target;
+mod vmware;
 
 use cmdline::{OpenrcArgs, Output};
 use report::Report;
@@ -50,6 +53,8 @@ enum Command {
     },
     /// Make a server of a Proxmox guest whose disks are in a backend's pool
     Proxmox(proxmox::Args),
+    /// Copy a VM of VMware, from its OVA, OVF or VMX, into a new server
+    Vmware(Box<vmware::Args>),
     /// List the imported routers, load balancers and servers
     Status,
     /// Let routers and servers run here, with all that shares their networks
@@ -91,6 +96,7 @@ async fn run(command: Command, openrc: &Path, report: &Rc<Report>) -> anyhow::Re
             openstack::import(&source, &target().await?, hashes, dry_run).await
         }
         Command::Proxmox(args) => proxmox::import(&target().await?, args).await,
+        Command::Vmware(args) => vmware::import(&target().await?, &args).await,
         Command::Status => handover::status(&target().await?).await,
         Command::HandOver { units, stop_at, os_cloud, force } => {
             let source = match stop_at {

@@ -1,17 +1,16 @@
 //! `loligo import proxmox`: finds a guest's images, networks and project in this cloud.
 
+use crate::names::{check_pairs, find, mapped, pair};
 use crate::target::Target;
 use anyhow::{Context, bail, ensure};
-use cloud_api::IdOf;
 use cloud_api::identity::Project;
 use cloud_api::network::networks::Network;
 use cloud_api::network::subnets::Subnet;
-use cloud_client::Resource;
 use import_core::Finding;
-use import_core::proxmox::{Card, CloudResources, Disk, Guest};
+use import_core::proxmox::{Card, CloudResources, Disk, Firewall, FirewallFile, Guest};
 use runtime::System;
 use serde_json::{Value, json};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -26,37 +25,15 @@ pub struct Args {
     /// The backend for a storage, unless the backend or its pool has the storage's name; may be repeated
     #[arg(long, value_name = "STORAGE=BACKEND", value_parser = pair)]
     storage: Vec<(String, String)>,
+    /// The guest's file in /etc/pve/firewall, whose rules become security groups; a cluster.fw beside it is read too
+    #[arg(long, value_name = "FILE", conflicts_with = "unfiltered")]
+    firewall: Option<PathBuf>,
     /// Import network cards with firewall=1 without a filter; otherwise they admit no traffic
     #[arg(long)]
     unfiltered: bool,
     /// Change nothing, and list what cannot be imported
     #[arg(long)]
     dry_run: bool,
-}
-
-fn pair(text: &str) -> Result<(String, String), &'static str> {
-    text.split_once('=')
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .ok_or("expected two names and =")
-}
-
-fn mapped<'a>(pairs: &'a [(String, String)], key: &str) -> Option<&'a str> {
-    pairs.iter().find(|(from, _)| from == key).map(|(_, to)| to.as_str())
-}
-
-/// The id of what has this name or id.
-async fn find<R: Resource>(target: &Target, name_or_id: &str) -> anyhow::Result<IdOf<R>> {
-    let plural = R::COLLECTION.many;
-    let named = target.api.list::<R>(&[("name", name_or_id)]).await?;
-    match &named[..] {
-        [one] => Ok(one.id()),
-        [] => {
-            let id = IdOf::<R>::from(name_or_id);
-            ensure!(target.api.show(&id).await.is_ok(), "none of the {plural} is called {name_or_id}");
-            Ok(id)
-        }
-        _ => bail!("several {plural} are called {name_or_id}: give an id"),
-    }
 }
 
 /// A disk's backend, and the bytes of its image there.
@@ -104,14 +81,23 @@ async fn resolve_card(
     Ok((network.to_string(), fixed_ips.into()))
 }
 
+fn read_firewall(path: &Path) -> anyhow::Result<Firewall> {
+    let shared = path.with_file_name("cluster.fw");
+    ensure!(shared != path, "--firewall takes the guest's own file, such as 101.fw");
+
+    let cluster = shared.try_exists()?.then(|| crate::files::read(&shared, FirewallFile::parse));
+    Ok(Firewall { guest: crate::files::read(path, FirewallFile::parse)?, cluster: cluster.transpose()? })
+}
+
 pub async fn import(target: &Target, args: Args) -> anyhow::Result<()> {
-    for (flag, pairs) in [("--network", &args.network), ("--storage", &args.storage)] {
-        for (from, to) in pairs {
-            ensure!(mapped(pairs, from) == Some(to.as_str()), "{flag} has two values for {from}");
-        }
+    check_pairs("--network", &args.network)?;
+    check_pairs("--storage", &args.storage)?;
+
+    let mut guest = crate::files::read(&args.file, Guest::parse)?;
+    if let Some(path) = &args.firewall {
+        guest.apply(&read_firewall(path)?).map_err(anyhow::Error::msg)?;
     }
 
-    let guest = crate::files::read(&args.file, Guest::parse)?;
     let mut resources = CloudResources {
         project: find::<Project>(target, &args.project).await?.to_string(),
         user: target.api.user.to_string(),

@@ -62,6 +62,9 @@ struct Document {
     findings: Vec<FindingRow>,
     /// The imported records that are not committed, if the command has counted them.
     uncommitted: Option<u64>,
+    /// What a VM of VMware becomes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    server: Option<serde_json::Value>,
 }
 
 pub struct Report {
@@ -102,6 +105,13 @@ impl Report {
         self.document.borrow_mut().findings.extend(findings.into_iter().map(row));
         ensure!(refused == 0, "{refused} cannot come as they are. Mend them, and run this again");
         Ok(())
+    }
+
+    pub fn server(&self, server: &(impl Serialize + fmt::Display)) -> anyhow::Result<()> {
+        self.document.borrow_mut().server = Some(serde_json::to_value(server)?);
+
+        // Its names come from a stranger's file.
+        server.to_string().lines().try_for_each(|line| self.output.line(&line.replace(char::is_control, "?")))
     }
 
     /// `text` says the same for people.

@@ -34,7 +34,7 @@ pub fn findings(outcome: Outcome, kind: &str, records: &[Value]) -> Vec<Finding>
 }
 
 /// The error of a call, in the cloud's own words where it has some.
-fn explain(error: Error) -> anyhow::Error {
+pub fn explain(error: Error) -> anyhow::Error {
     let Error::Refused { request, response } = error else { return error.into() };
     match refusal_message(&response) {
         Some(message) if response.status == 404 && message.starts_with("No service") => {

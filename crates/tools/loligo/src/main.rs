@@ -34,7 +34,7 @@ enum Command {
     Deploy(deploy::Args),
     /// Switch a running cloud to TLS, or give it your certificate
     Tls(deploy::tls_command::Args),
-    /// Take over an OpenStack, or guests of Proxmox, with their disks in place
+    /// Take over an OpenStack, or guests of Proxmox or VMware
     Import(import::Args),
     /// Turn a running Ceph cluster into loligo, in place
     Takeover(takeover::Args),

@@ -122,6 +122,8 @@ pub const SCRIPTS: &[Row] = &[
     ("import/interruptions", "tools cloud host", 40, 0.8),
     ("import/mock", "tools cloud host", 150, 0.8),
     ("import/openstack", "tools cloud host", 800, 2.0),
+    ("import/vmware", "tools cloud host client", 120, 0.8),
+    ("import/vmware_guest", "tools cloud host", 240, 1.0),
     ("iscsi/conformance", "gateway", 130, 0.8),
     ("iscsi/linux", "gateway cloud host", 60, 0.8),
     ("iscsi/shared_address", "gateway host", 60, 0.3),

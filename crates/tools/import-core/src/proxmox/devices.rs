@@ -1,6 +1,7 @@
 //! A guest's disks and network cards.
 
 use super::file::{Fields, stem};
+use super::firewall::Filter;
 use core::net::IpAddr;
 
 /// The options of a disk that need not come.
@@ -60,6 +61,7 @@ pub struct Card {
     pub gateways: Vec<IpAddr>,
     pub(super) is_unplugged: bool,
     pub(super) has_firewall: bool,
+    pub(super) filter: Filter,
 }
 
 fn take_volume(options: &mut Fields) -> String {
@@ -98,6 +100,13 @@ fn read_disk(key: String, mut options: Fields, notes: &mut Vec<String>) -> Resul
     }
     if options.is_set("snapshot")? {
         return Err(format!("{key} has snapshot=1, which discards all writes; here they would stay"));
+    }
+
+    if options.flag("backup")? == Some(false) {
+        notes.push(format!(
+            "Its {key} has backup=0, but a backup of the server has all its disks. To leave it out, back up only \
+             the other volumes."
+        ));
     }
 
     let is_read_only = options.is_set("ro")?;
@@ -207,7 +216,17 @@ fn read_card(key: String, keys: &mut Fields, notes: &mut Vec<String>) -> Result<
         ));
     }
 
-    Ok(Card { key, model, mac, bridge, addresses: own, gateways, is_unplugged, has_firewall })
+    Ok(Card {
+        key,
+        model,
+        mac,
+        bridge,
+        addresses: own,
+        gateways,
+        is_unplugged,
+        has_firewall,
+        filter: Filter::Closed,
+    })
 }
 
 /// The cards, in their order.

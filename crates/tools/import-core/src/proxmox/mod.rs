@@ -5,19 +5,22 @@
 //! a record makes all guests that are not committed yet look changed.
 //!
 //! - `file`: the syntax. It hands out keys and options, and names those that nobody took.
-//! - `devices`, `machine`: take what concerns them.
+//! - `devices`, `machine`: take what concerns them. `firewall`: the rules in the guest's `.fw` file.
 
 mod devices;
 mod file;
+mod firewall;
 mod machine;
 #[cfg(test)]
 mod tests;
 
 pub use devices::{Card, Disk};
+pub use firewall::{Firewall, FirewallFile};
 
 use crate::{Finding, Plan, derived_id};
 use cloud_api::import::Kind;
 use file::{Fields, File};
+use firewall::Filter;
 use machine::Machine;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -174,6 +177,44 @@ impl Guest {
         Ok(found)
     }
 
+    /// Gives each card with `firewall=1` its rules.
+    pub fn apply(&mut self, firewall: &Firewall) -> Result<(), String> {
+        for card in self.cards.iter_mut().filter(|card| card.has_firewall) {
+            card.filter = firewall.filter(&card.key, &mut self.notes)?;
+        }
+        if self.cards.iter().all(|card| !card.has_firewall) {
+            self.notes
+                .push("None of its cards has firewall=1, so its firewall's rules have no effect.".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Adds a card's security group, and returns its id.
+    fn plan_group(
+        &self,
+        card: &Card,
+        rules: &[Value],
+        resources: &CloudResources,
+        plan: &mut Plan,
+    ) -> String {
+        let group = derived_id(&self.id, &format!("firewall of {}", card.key));
+        for rule in rules {
+            let mut record = rule.clone();
+            record["id"] = derived_id(&group, &rule.to_string()).into();
+            record["security_group_id"] = group.as_str().into();
+            record["created_at"] = resources.now.as_str().into();
+            plan.of_mut(Kind::SecurityGroupRule).push(record);
+        }
+
+        // By its version, a later run notices rules that are gone from the file.
+        let version = derived_id(&group, &Value::from(rules).to_string());
+        plan.of_mut(Kind::SecurityGroup).push(json!({
+            "id": group, "name": format!("{}-{}", self.name, card.key), "project_id": resources.project,
+            "description": format!("Its firewall at Proxmox, version {version:.8}"), "created_at": resources.now,
+        }));
+        group
+    }
+
     /// Release 0.4 derived a volume's id from its image's name alone. So the first disk of each name keeps
     /// that id, and only the others add their storage.
     fn volume_id(&self, disk: &Disk) -> String {
@@ -190,23 +231,32 @@ impl Guest {
         let mut notes = Vec::new();
         for (card, (network, fixed_ips)) in self.cards.iter().zip(&resources.cards) {
             // With port security and without a group, a port lets nothing pass.
-            let is_closed = card.has_firewall && !resources.is_unfiltered;
-            if is_closed {
-                notes.push(format!(
-                    "The firewall rules of {} do not come, so its port comes closed. Give it an address and a \
-                     security group, or disable its port security.",
-                    card.key
-                ));
-            } else if card.has_firewall {
-                notes.push(format!("The firewall of {} does not come: its port is not filtered.", card.key));
+            let is_filtered = card.has_firewall && !resources.is_unfiltered && card.filter != Filter::Off;
+            let key = &card.key;
+            match card.filter {
+                Filter::Closed if is_filtered => notes.push(format!(
+                    "The firewall rules of {key} do not come without --firewall, so its port comes closed. Give it \
+                     an address and a security group, or disable its port security."
+                )),
+                Filter::Closed if card.has_firewall => {
+                    notes.push(format!("The firewall of {key} does not come: its port is not filtered."));
+                }
+                Filter::Off => notes.push(format!("Its firewall is switched off, so {key} is not filtered.")),
+                Filter::Rules(_) if card.addresses.is_empty() => {
+                    notes.push(format!("The port of {key} is filtered, so nothing passes until it has the guest's address."));
+                }
+                _ => {}
             }
 
             let mut port = json!({
                 "id": derived_id(&self.id, &card.key), "name": format!("{}-{}", self.name, card.key),
                 "project_id": resources.project, "network_id": network, "mac_address": card.mac,
-                "fixed_ips": fixed_ips, "port_security_enabled": is_closed,
+                "fixed_ips": fixed_ips, "port_security_enabled": is_filtered,
                 "device_id": self.id, "device_owner": "compute:nova", "created_at": resources.now,
             });
+            if let Filter::Rules(rules) = &card.filter {
+                port["security_groups"] = json!([self.plan_group(card, rules, resources, plan)]);
+            }
             if card.is_unplugged {
                 port["admin_state_up"] = false.into();
             }

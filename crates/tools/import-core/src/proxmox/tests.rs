@@ -102,6 +102,7 @@ fn each_loss_has_a_note() {
         ("hostpci0: 01:00".to_owned(), "without hostpci0"),
         ("serial0: /dev/ttyS0".to_owned(), "without serial0"),
         ("sata0: c:vm-1-disk-1,serial=X".to_owned(), "sata0 comes without serial"),
+        ("sata0: c:vm-1-disk-1,backup=0".to_owned(), "sata0 has backup=0"),
         ("ide2: c:vm-1-cloudinit,media=cdrom".to_owned(), "cloud-init"),
         ("cpu: host,flags=+aes".to_owned(), "+aes"),
         (format!("#{}", "x".repeat(256)), "description is cut"),
@@ -147,6 +148,28 @@ fn what_was_closed_comes_closed() {
         assert_eq!(plan.of(Kind::Port)[0]["port_security_enabled"], !is_unfiltered);
         assert!(notes(&plan).contains("firewall"));
     }
+}
+
+#[test]
+fn only_a_card_with_a_firewall_gets_its_rules() {
+    let cards = "net0: virtio=BC:24:11:00:00:01,bridge=b,firewall=1\nnet1: virtio=BC:24:11:00:00:02,bridge=b";
+    let plan_with = |text: &str| {
+        let mut guest = guest(cards).unwrap();
+        guest.apply(&Firewall { guest: FirewallFile::parse(text).unwrap(), cluster: None }).unwrap();
+        guest.plan(&resources_for(&guest))
+    };
+    let filtered = |plan: &Plan| [0, 1].map(|n| plan.of(Kind::Port)[n]["port_security_enabled"] == true);
+
+    let on = plan_with("[OPTIONS]\nenable: 1\npolicy_out: DROP\n[RULES]\nIN SSH(ACCEPT)");
+    assert_eq!(filtered(&on), [true, false]);
+    assert_eq!(on.of(Kind::Port)[0]["security_groups"], json!(on.ids(Kind::SecurityGroup)));
+    assert_eq!(on.of(Kind::SecurityGroupRule).len(), 2);
+
+    let changed = plan_with("[OPTIONS]\nenable: 1\npolicy_out: DROP");
+    assert_eq!(changed.ids(Kind::SecurityGroup), on.ids(Kind::SecurityGroup));
+    assert_ne!(changed.of(Kind::SecurityGroup), on.of(Kind::SecurityGroup));
+
+    assert_eq!(filtered(&plan_with("[OPTIONS]\nenable: 0")), [false, false]);
 }
 
 #[test]

@@ -1,0 +1,151 @@
+//! The ports of a guest's network cards.
+
+use super::args::Args;
+use crate::names::{find, mapped};
+use crate::target::{Target, explain};
+use anyhow::{Context, bail, ensure};
+use cloud_api::IdOf;
+use cloud_api::identity::Project;
+use cloud_api::network::networks::Network;
+use cloud_api::network::ports::Port;
+use cloud_api::network::subnets::Subnet;
+use cmdline::shell::quote;
+use import_core::vmware::Card;
+use serde_json::{Map, Value, json};
+use std::net::IpAddr;
+
+pub struct PortPlan {
+    name: String,
+    project: IdOf<Project>,
+    network: IdOf<Network>,
+    mac: Option<String>,
+    /// Without any, it gets addresses as each new port does.
+    addresses: Vec<IpAddr>,
+    is_up: bool,
+    /// With port security and without a group, a port lets nothing pass.
+    is_closed: bool,
+    /// An earlier run has made it.
+    pub existing: Option<IdOf<Port>>,
+}
+
+/// What an operator must know about a card's port.
+pub fn notes(card: &Card, args: &Args) -> Vec<String> {
+    let key = &card.key;
+    let mut notes = Vec::new();
+    if card.mac.is_none() {
+        notes.push(format!("Its file has no MAC address for {key}, which gets a new one."));
+    }
+    if card.is_unplugged {
+        notes.push(format!("Its {key} is not connected at the start, so its port comes disabled."));
+    }
+
+    if card.is_filtered && args.unfiltered {
+        notes.push(format!("The firewall of {key} does not come: its port is not filtered."));
+    } else if card.is_filtered {
+        notes.push(format!(
+            "The firewall rules of {key} do not come, so its port comes closed. Give it a security group, or \
+             disable its port security."
+        ));
+    }
+    notes
+}
+
+impl PortPlan {
+    /// Fails with the reason why the card cannot come.
+    pub async fn of(
+        admin: &Target,
+        project: &IdOf<Project>,
+        server_name: &str,
+        card: &Card,
+        args: &Args,
+    ) -> anyhow::Result<PortPlan> {
+        let Some(network) = mapped(&args.network, &card.port_group) else {
+            bail!("give --network {}=NETWORK", quote(&card.port_group));
+        };
+
+        let addresses = args.address.iter().filter(|(key, _)| *key == card.key);
+        let mut plan = PortPlan {
+            name: format!("{server_name:.200}-{}", card.key),
+            project: project.clone(),
+            network: find::<Network>(admin, network).await?,
+            mac: card.mac.clone(),
+            addresses: addresses.map(|(_, address)| *address).collect(),
+            is_up: !card.is_unplugged,
+            is_closed: card.is_filtered && !args.unfiltered,
+            existing: None,
+        };
+
+        let in_network = ("network_id", plan.network.as_str());
+        let subnets = admin.call(admin.api.list::<Subnet>(&[in_network])).await?;
+        for address in &plan.addresses {
+            let has =
+                |subnet: &Subnet| subnet.cidr.parse::<ipnet::IpNet>().is_ok_and(|net| net.contains(address));
+            ensure!(subnets.iter().any(has), "{network} has no subnet for {address}");
+        }
+
+        plan.existing = plan.find_earlier(admin).await?;
+        Ok(plan)
+    }
+
+    fn is_met_by(&self, port: &Port) -> bool {
+        let has = |address: &IpAddr| port.fixed_ips.iter().any(|fixed| fixed.ip_address == *address);
+        port.device_id.is_empty()
+            && port.network_id == self.network
+            && self.mac.as_ref().is_none_or(|mac| *mac == port.mac_address)
+            && self.addresses.iter().all(has)
+            && port.admin_state_up == self.is_up
+            && port.port_security_enabled == self.is_closed
+    }
+
+    /// The port of an earlier run. Fails if another port is in the way.
+    async fn find_earlier(&self, admin: &Target) -> anyhow::Result<Option<IdOf<Port>>> {
+        let list = async |query: &[(&str, &str)]| admin.call(admin.api.list::<Port>(query)).await;
+
+        let earlier = list(&[("name", &self.name), ("project_id", self.project.as_str())]).await?;
+        if let Some(port) = earlier.iter().find(|port| port.device_id.is_empty()) {
+            let id = port.id.as_str();
+            ensure!(
+                self.is_met_by(port),
+                "its port {} exists with other settings: run `openstack port delete {id}`",
+                self.name
+            );
+            return Ok(Some(port.id.clone()));
+        }
+
+        let macs = self.mac.iter().map(|mac| ("mac_address", mac.clone(), mac.clone()));
+        let ips = self.addresses.iter().map(|ip| ("fixed_ips", format!("ip_address={ip}"), ip.to_string()));
+        for (field, filter, address) in macs.chain(ips) {
+            if let Some(port) =
+                list(&[("network_id", self.network.as_str()), (field, &filter)]).await?.first()
+            {
+                bail!("the port {} of that network has its address {address}", port.id.as_str());
+            }
+        }
+        Ok(None)
+    }
+
+    pub async fn create(&self, admin: &Target) -> anyhow::Result<IdOf<Port>> {
+        if let Some(id) = &self.existing {
+            return Ok(id.clone());
+        }
+
+        let mut fields = Map::new();
+        let mut set = |key: &str, value: Value| fields.insert(key.to_owned(), value);
+        set("name", json!(self.name));
+        set("project_id", json!(self.project.as_str()));
+        set("network_id", json!(self.network.as_str()));
+        set("admin_state_up", json!(self.is_up));
+        set("port_security_enabled", json!(self.is_closed));
+        set("security_groups", json!([]));
+
+        if let Some(mac) = &self.mac {
+            set("mac_address", json!(mac));
+        }
+        if !self.addresses.is_empty() {
+            set("fixed_ips", self.addresses.iter().map(|address| json!({"ip_address": address})).collect());
+        }
+
+        let created = admin.api.recreate_port(fields).await.map_err(explain);
+        created.with_context(|| format!("cannot make the port {}", self.name))
+    }
+}

@@ -1,0 +1,134 @@
+//! [`Survey`]: what this cloud has and lacks for a VM. It is all known before anything changes.
+
+use super::args::{Args, Drivers};
+use super::disk::DiskFiles;
+use super::ports::PortPlan;
+use super::server;
+use super::vm::Vm;
+use super::volumes::{self, VolumePlan};
+use crate::report::Count;
+use crate::target::Target;
+use anyhow::Context;
+use cloud_api::volume::types::VolumeType;
+use cloud_api::volume::volumes::Volume;
+
+pub struct Survey {
+    pub ports: Vec<PortPlan>,
+    /// The volumes of interrupted runs.
+    pub unfinished: Vec<Volume>,
+    /// Its name.
+    volume_type: Option<String>,
+    has_flavor: bool,
+    pub refusals: Vec<String>,
+}
+
+async fn volume_type_name(user: &Target, name_or_id: &str) -> anyhow::Result<String> {
+    let types = user.call(user.api.list::<VolumeType>(&[("is_public", "None")])).await?;
+    let found = types.into_iter().find(|kind| kind.name == name_or_id || kind.id.as_str() == name_or_id);
+    Ok(found.with_context(|| format!("the project has no volume type {name_or_id}"))?.name)
+}
+
+impl Survey {
+    pub async fn of(
+        admin: &Target,
+        user: &Target,
+        vm: &Vm,
+        drivers: Drivers,
+        args: &Args,
+    ) -> anyhow::Result<Survey> {
+        let guest = &vm.guest;
+        let mut survey = Survey {
+            ports: Vec::new(),
+            unfinished: volumes::unfinished(user, &guest.name).await?,
+            volume_type: None,
+            has_flavor: server::find_flavor(admin, guest).await?.is_some(),
+            refusals: Vec::new(),
+        };
+        if let Some(wanted) = &args.volume_type {
+            survey.volume_type = Some(volume_type_name(user, wanted).await?);
+        }
+
+        for card in &guest.cards {
+            match PortPlan::of(admin, &user.api.project, &guest.name, card, args).await {
+                Ok(port) => survey.ports.push(port),
+                Err(error) => survey.refusals.push(format!("Its card {}: {error:#}.", card.key)),
+            }
+        }
+
+        // What virt-v2v makes of the files is only known after its run.
+        if drivers != Drivers::VirtV2v && vm.refusals.is_empty() {
+            survey.check_earlier_volumes(vm);
+        }
+        survey.check_quotas(user, vm).await?;
+        Ok(survey)
+    }
+
+    /// The volumes for the VM's disks, whose bytes are in `files`.
+    pub fn volumes<'a>(&'a self, vm: &'a Vm, files: &'a [DiskFiles]) -> Vec<VolumePlan<'a>> {
+        let plan = |(index, files): (usize, _)| VolumePlan {
+            server_name: &vm.guest.name,
+            slot: vm.guest.disks[index].slot,
+            size_gib: vm.size_gib(index),
+            volume_type: self.volume_type.as_deref(),
+            files,
+        };
+        files.iter().enumerate().map(plan).collect()
+    }
+
+    fn new_volume_sizes(&self, vm: &Vm) -> Vec<u64> {
+        let plans = self.volumes(vm, &vm.disks);
+        plans
+            .iter()
+            .filter(|plan| plan.earlier(&self.unfinished).is_none())
+            .map(|plan| plan.size_gib)
+            .collect()
+    }
+
+    fn check_earlier_volumes(&mut self, vm: &Vm) {
+        let mut refusals = Vec::new();
+        for plan in self.volumes(vm, &vm.disks) {
+            if let Some(Err(error)) = plan.earlier(&self.unfinished).map(|volume| plan.check_same(volume)) {
+                refusals.push(format!("Its disk {}: {error}.", plan.slot));
+            }
+        }
+        self.refusals.extend(refusals);
+    }
+
+    /// The cloud would refuse the server only after hours of copying.
+    async fn check_quotas(&mut self, user: &Target, vm: &Vm) -> anyhow::Result<()> {
+        let compute = user.call(user.api.compute_limits()).await?;
+        let storage = user.call(user.api.volume_limits()).await?;
+        let sizes = self.new_volume_sizes(vm);
+
+        for (name, limit, used, needed) in [
+            ("instances", compute.servers_max, compute.servers_used, 1),
+            ("cores", compute.cores_max, compute.cores_used, vm.guest.vcpus.into()),
+            ("ram", compute.ram_mib_max, compute.ram_mib_used, vm.guest.ram_mib),
+            ("volumes", storage.volumes_max, storage.volumes_used, sizes.len() as u64),
+            ("gigabytes", storage.gib_max, storage.gib_used, sizes.iter().sum()),
+        ] {
+            // A negative quota is none.
+            let total = used + needed;
+            if needed > 0 && u64::try_from(limit).is_ok_and(|limit| total > limit) {
+                let project = user.api.project.as_str();
+                self.refusals.push(format!(
+                    "Its project's quota of {name} is {limit}: run `openstack quota set --{name} {total} {project}`."
+                ));
+            }
+        }
+
+        Ok(())
+    }
+
+    /// What the import makes.
+    pub fn counts(&self, vm: &Vm) -> Vec<Count> {
+        let new_ports = self.ports.iter().filter(|port| port.existing.is_none()).count();
+        let count = |kind, found, new: usize| Count { kind, found, new: new as u64, refused: 0 };
+        vec![
+            count("flavor", 1, usize::from(!self.has_flavor)),
+            count("port", self.ports.len(), new_ports),
+            count("volume", vm.disks.len(), self.new_volume_sizes(vm).len()),
+            count("server", 1, 1),
+        ]
+    }
+}
