@@ -1,7 +1,8 @@
 //! What `loligo import` sends to the cloud, made of what a source has.
 //!
 //! Ring 2. The cloud's side is `cloud-import`.
-//! - [`clouds`], [`hashes`], [`proxmox`], [`vmware`]: the files that an operator gives. [`text`]: their encodings.
+//! - [`clouds`], [`hashes`], [`proxmox`], [`vmware`]: the files that an operator gives. [`text`]: their
+//!   encodings.
 //! - [`Plan`]: the records, in their order. [`openstack`]: joins a source's lists with the pools' images.
 //! - `default_domain`: what comes of a source whose Default domain is disabled.
 //! - [`handover`]: finds the servers that a handover would cut off.

@@ -25,7 +25,8 @@ pub struct Args {
     /// The backend for a storage, unless the backend or its pool has the storage's name; may be repeated
     #[arg(long, value_name = "STORAGE=BACKEND", value_parser = pair)]
     storage: Vec<(String, String)>,
-    /// The guest's file in /etc/pve/firewall, whose rules become security groups; a cluster.fw beside it is read too
+    /// The guest's file in /etc/pve/firewall, whose rules become security groups; a cluster.fw beside it is
+    /// read too
     #[arg(long, value_name = "FILE", conflicts_with = "unfiltered")]
     firewall: Option<PathBuf>,
     /// Import network cards with firewall=1 without a filter; otherwise they admit no traffic

@@ -27,7 +27,8 @@ pub fn beside(path: &str, name: &str) -> Result<String, String> {
     Ok(path.rsplit_once('/').map_or_else(|| name.clone(), |(folder, _)| format!("{folder}/{name}")))
 }
 
-/// The one of `names` that a VM means by `wanted`. Windows ignores case, and an OVF may escape a name as a URL.
+/// The one of `names` that a VM means by `wanted`. Windows ignores case, and an OVF may escape a name as a
+/// URL.
 pub fn best_match<'n>(names: &[&'n str], wanted: &str) -> Option<&'n str> {
     let unescaped = percent_decode_str(wanted).decode_utf8_lossy();
     for spelling in [wanted, &unescaped] {

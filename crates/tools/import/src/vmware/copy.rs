@@ -75,7 +75,8 @@ async fn copied_bytes(image: &LocalImage) -> anyhow::Result<u64> {
     }
 }
 
-/// Writes pieces until their sender ends. They are acknowledged in order, so a checkpoint has no gap before it.
+/// Writes pieces until their sender ends. They are acknowledged in order, so a checkpoint has no gap before
+/// it.
 async fn write_pieces(
     image: &LocalImage,
     mut pieces: mpsc::Receiver<Piece>,

@@ -181,8 +181,8 @@ impl DiskFiles {
         Ok(names)
     }
 
-    /// Hands over the disk's data with its positions, in order, as far as it ends behind `from`. What it leaves
-    /// out is zeros. It fails if a file has changed meanwhile.
+    /// Hands over the disk's data with its positions, in order, as far as it ends behind `from`. What it
+    /// leaves out is zeros. It fails if a file has changed meanwhile.
     pub fn read(
         &self,
         from: u64,

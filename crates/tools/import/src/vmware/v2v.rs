@@ -18,7 +18,8 @@ use std::process::{Command, Stdio};
 
 const PROGRAM: &str = "virt-v2v";
 
-/// The folders of a conversion: the files that it reads, those that it writes, and the same when they are whole.
+/// The folders of a conversion: the files that it reads, those that it writes, and the same when they are
+/// whole.
 const INPUT: &str = "input";
 const UNFINISHED: &str = "unfinished";
 const CONVERTED: &str = "converted";
@@ -28,7 +29,8 @@ pub fn is_installed() -> bool {
     version.is_ok_and(|output| output.status.success())
 }
 
-/// The folder of one conversion. It outlasts an interrupted import, so that the next run need not convert again.
+/// The folder of one conversion. It outlasts an interrupted import, so that the next run need not convert
+/// again.
 pub struct Staging {
     path: PathBuf,
     _lock: File,
@@ -50,8 +52,8 @@ fn place(blob: &Blob, path: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// Returns the disk's path and QEMU's name of its format. QEMU gets a descriptor of ours, and never the VM's own:
-/// it might find other files in that than we have checked.
+/// Returns the disk's path and QEMU's name of its format. QEMU gets a descriptor of ours, and never the VM's
+/// own: it might find other files in that than we have checked.
 fn place_disk(disk: &DiskFiles, path: &Path) -> anyhow::Result<(String, &'static str)> {
     let text = path.to_str().context("--staging is no text in UTF-8")?.to_owned();
     if let [Part { file: Some((blob, Layout::Image(format))), .. }] = &disk.parts[..] {

@@ -88,8 +88,8 @@ pub struct Flow {
 }
 
 impl Flow {
-    /// No rule of a security group says "all protocols but one". So such a rest has only TCP, UDP and ICMP, and
-    /// `is_narrowed` is set.
+    /// No rule of a security group says "all protocols but one". So such a rest has only TCP, UDP and ICMP,
+    /// and `is_narrowed` is set.
     pub fn without(self, dropped: Flow, is_narrowed: &mut bool) -> Vec<Flow> {
         let is_other_protocol = self.protocol.zip(dropped.protocol).is_some_and(|(own, other)| own != other);
         let peers =

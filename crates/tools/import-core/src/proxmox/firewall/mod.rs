@@ -120,8 +120,8 @@ impl Firewall {
         Ok(members)
     }
 
-    /// A rule's flows. If it has a condition that no group can express, they are more than it matches, and the
-    /// second value says why.
+    /// A rule's flows. If it has a condition that no group can express, they are more than it matches, and
+    /// the second value says why.
     fn flows(&self, rule: &Rule, direction: Direction) -> (Vec<Flow>, Option<String>) {
         let mut rule = rule.clone();
         let mut obstacle = None;
