@@ -5,6 +5,7 @@
 //! - `servers`: their creation, and how clients see them. `actions`: all that can be done to one.
 //! - `hardware`: the machine that image, flavor and volumes give a server. `guests`: its inside.
 //! - `snapshots`: copies of its disks. `migration`: its move to another host.
+//! - `rebalance`: the moves that even the hosts out.
 //! - `hosts`: their agents, the scheduler, and fencing.
 //! - `resources`: flavors, key pairs, server groups and quotas.
 //! - `operator`: loligo's own calls for operators and the steward.
@@ -23,6 +24,7 @@ mod operator;
 mod other_services;
 mod policy;
 mod query;
+pub mod rebalance;
 mod resources;
 mod routes;
 mod servers;
@@ -32,7 +34,7 @@ mod versions;
 pub use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskJob, FenceJob, FileSystem, NewDisk};
 pub use cloud_state::compute::{FenceTarget, HostProbe, HostSigns, RecordSign, WatchSign};
-pub use cloud_state::compute::{Server as ServerRecord, TlsSettings};
+pub use cloud_state::compute::{RebalanceSettings, Server as ServerRecord, TlsSettings};
 pub use hardware::cpu::follow_cloud_conf;
 pub use hardware::{HostSettings, HostsReport};
 pub use hosts::failure::check as check_hosts;

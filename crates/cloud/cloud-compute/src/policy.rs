@@ -164,6 +164,7 @@ mod tests {
             "/agents/{host}/sync",
             "/agents/{host}/told",
             "/agents/{host}/questions",
+            "/agents/{host}/load",
             "/agents/{host}/ceph-addresses",
             "/agents/{host}/password",
             "/agents/{host}/tpm",

@@ -63,6 +63,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     of_agent("/agents/{host}/sync", Run::Leader(desired::sync)),
     of_agent("/agents/{host}/told", Run::Report(agents::heartbeat, agents::handle_report)),
     of_agent("/agents/{host}/questions", Run::Leader(desired::questions)),
+    route!(Post as Leader, "/agents/{host}/load", Everybody, crate::rebalance::loads::post),
     change(Post, "/agents/{host}/ceph-addresses", Everybody, fence::report_addresses),
     change(Post, "/agents/{host}/password", Everybody, password::post),
     route!(Post, "/agents/{host}/tpm", Everybody, tpm::post),

@@ -5,7 +5,7 @@ use crate::invitations::Invitation;
 use crate::peers::Peers;
 use crate::requests::Requests;
 use crate::shell::Shell;
-use crate::{admin_reset, backends, backup, bootstrap, directory, secret, shared_address};
+use crate::{admin_reset, backends, backup, bootstrap, directory, rebalance, secret, shared_address};
 use anyhow::{Context, anyhow, ensure};
 use cloud_core::compute::HostSettings;
 use cloud_core::members::{Command, Member};
@@ -66,6 +66,7 @@ pub enum Operation {
     /// Gives what the users of all pools lack.
     CheckStorage,
     Directory(directory::Operation),
+    Rebalance(rebalance::Operation),
     /// Writes a backup into the folder, and gives its path and the number of its keys.
     Backup,
     /// As [`Command::ReplaceSecret`].
@@ -227,6 +228,7 @@ impl Admin {
             Operation::RemoveBackend(name) => self.command(Command::Storage(Change::Remove(name))).await,
             Operation::CheckStorage => Ok(json!(backends::check(&self.shell.ceph()).await)),
             Operation::Directory(operation) => Ok(json!(self.shell.directories.operate(operation).await?)),
+            Operation::Rebalance(operation) => operation.run(&self.shell.requests).await,
             Operation::ResetAdmin => {
                 Ok(json!(admin_reset::in_member(&self.dir, self.listen, &self.shell).await?))
             }

@@ -9,6 +9,7 @@ use crate::host_settings::{CpuCommand, Reserve};
 use crate::invitations::{Claim, Invitation};
 use crate::join_file::{Access, JoinFile};
 use crate::random::random;
+use crate::rebalance::RebalanceCli;
 use crate::{admin_credential, admin_reset, backup, hosts};
 use anyhow::{Context, bail, ensure};
 use clap::Subcommand;
@@ -67,6 +68,9 @@ enum Command {
     /// Empty a compute host for maintenance, bring it back, or reserve capacity on it
     #[command(subcommand)]
     Host(HostCommand),
+    /// Even out the compute hosts by live migrations, once or automatically
+    #[command(subcommand)]
+    Rebalance(RebalanceCli),
     /// Show or choose the CPU model of guests
     #[command(subcommand)]
     Cpu(CpuCommand),
@@ -203,6 +207,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         Command::Host(HostCommand::Drain { name, output }) => hosts::drain(&member()?, &name, output),
         Command::Host(HostCommand::Enable { name, drained }) => hosts::enable(&member()?, &name, drained),
         Command::Host(HostCommand::Reserve(command)) => command.run(&member()?),
+        Command::Rebalance(command) => command.run(&member()?),
         Command::Cpu(command) => command.run(&member()?),
         Command::Backend(command) => command.run(&dir),
         Command::Directory(command) => command.run(&member()?),

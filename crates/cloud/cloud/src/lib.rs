@@ -50,6 +50,7 @@ mod passwords;
 mod peers;
 mod rados_thread;
 mod random;
+mod rebalance;
 mod requests;
 mod run;
 pub mod saved_site;

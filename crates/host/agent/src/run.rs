@@ -34,8 +34,10 @@ use libvirt::Address;
 use libvirt::core::{Fault, MigrationStep, Outcome, Report, Secret, Ticket, VirtCommand};
 use runtime::daemon::DaemonSignal;
 use runtime::{Daemon, System};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
+use std::rc::Rc;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -71,6 +73,8 @@ struct Shell {
     uefi: UefiStores,
     /// The cloud does not know yet that all guests have the host's identity.
     owes_identity: bool,
+    /// As [`DesiredHostState::reports_load`].
+    reports_load: Rc<Cell<bool>>,
     peers: Peers,
     marks: PivotMarks,
     pending: watch::Sender<PendingReport>,
@@ -219,6 +223,7 @@ impl Shell {
     }
 
     fn set_desired(&mut self, desired: DesiredHostState) {
+        self.reports_load.set(desired.reports_load);
         self.cpus.set_desired(&desired);
         self.tpms.set_desired(&desired);
         self.uefi.set_desired(&desired);
@@ -351,6 +356,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         tpms: Tpms::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         uefi: UefiStores::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         owes_identity: false,
+        reports_load: Rc::default(),
         peers: peers.clone(),
         marks: PivotMarks::new(flags.ceph_conf.clone()),
         pending: pending.clone(),
@@ -385,7 +391,12 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let reporter = cloud_sync::balancer_reporter(pending.clone());
     let networks = HostNetworks::new(&flags.tag, kept, flags.is_fake, metadata, peers.clone(), reporter);
     let (hypervisor, mut questions) = mpsc::channel(1);
-    tasks.spawn_local(crate::usage::record(folder.clone(), hypervisor.clone()));
+    tasks.spawn_local(crate::usage::record(
+        folder.clone(),
+        hypervisor.clone(),
+        cloud.clone(),
+        shell.reports_load.clone(),
+    ));
     let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();
     let isolation = Isolation::new(cloud.clone(), folder.peers());

@@ -61,6 +61,9 @@ pub struct DesiredHostState {
     /// The host sends [`UefiReport`]s. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reports_uefi: bool,
+    /// The host sends [`usage::HostLoad`]. From format level 5 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reports_load: bool,
     /// The cloud has no other host, not even a fenced one. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_only_host: bool,

@@ -100,6 +100,9 @@ pub struct Local {
     /// As [`DesiredHostState::reports_uefi`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub reports_uefi: bool,
+    /// As [`DesiredHostState::reports_load`].
+    #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
+    pub reports_load: bool,
     /// As [`DesiredHostState::is_only_host`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub is_only_host: bool,
@@ -166,6 +169,7 @@ impl Update {
             reports_cpus: local.reports_cpus,
             reports_crashes: local.reports_crashes,
             reports_uefi: local.reports_uefi,
+            reports_load: local.reports_load,
             is_only_host: local.is_only_host,
             router_withdrawals: local.router_withdrawals.clone(),
         })
@@ -214,6 +218,7 @@ mod tests {
                 reports_cpus: false,
                 reports_crashes: false,
                 reports_uefi: false,
+                reports_load: false,
                 is_only_host: false,
                 router_withdrawals: BTreeSet::new(),
             }),

@@ -2,6 +2,8 @@
 //! [`Sample`]s.
 
 use crate::diagnostics::{Counters, Figures};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
 
 /// Between two samples.
 pub const INTERVAL_SECONDS: u64 = 30;
@@ -9,6 +11,50 @@ pub const INTERVAL_SECONDS: u64 = 30;
 pub const SPAN_SECONDS: u64 = 7 * 86_400;
 /// Of a reply.
 pub const POINTS_MAX: u64 = 180;
+
+/// A guest's load is the mean of so long.
+const LOAD_SECONDS: u64 = 300;
+/// It has none before it has been watched for so long, since each guest is busy while it boots.
+const LOAD_SECONDS_MIN: u64 = 120;
+
+/// How busy guests are, by their servers' ids: 1000 millicores are one processor that never idles.
+pub type CpuLoads = BTreeMap<String, u32>;
+
+/// What a host reports after each round of samples.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostLoad {
+    pub guests: CpuLoads,
+}
+
+/// Gives the load of one guest.
+#[derive(Debug, Default)]
+pub struct CpuMeter {
+    /// Seconds, each with the nanoseconds that all its processors have run until then.
+    readings: VecDeque<(u64, u64)>,
+}
+
+impl CpuMeter {
+    /// Takes the counters of a second, and gives the millicores.
+    pub fn add(&mut self, time: u64, counters: &Counters) -> Option<u32> {
+        let busy =
+            counters.cpus.iter().filter_map(|cpu| cpu.get("time")).fold(0u64, |a, b| a.saturating_add(*b));
+
+        // The guest has started anew, or the clock was set.
+        if self.readings.back().is_some_and(|(last_time, last_busy)| time <= *last_time || busy < *last_busy)
+        {
+            self.readings.clear();
+        }
+        self.readings.retain(|(then, _)| time - then <= LOAD_SECONDS);
+        self.readings.push_back((time, busy));
+
+        let (first_time, first_busy) = *self.readings.front()?;
+        let seconds = time - first_time;
+        if seconds < LOAD_SECONDS_MIN {
+            return None;
+        }
+        u32::try_from((busy - first_busy) / seconds / 1_000_000).ok()
+    }
+}
 
 /// The time, and then percent of the processors, bytes in memory, and bytes a second that were read, written,
 /// received and sent.
@@ -90,6 +136,20 @@ mod tests {
         }
 
         ring
+    }
+
+    #[test]
+    fn a_load_is_the_mean_of_five_minutes_and_begins_anew_with_its_guest() {
+        let mut meter = CpuMeter::default();
+        let mut add = |time: u64, busy_seconds: u64| {
+            let cpu = Figures::from([("time".to_owned(), busy_seconds * 1_000_000_000)]);
+            meter.add(time, &Counters { cpus: vec![cpu; 2], ..Counters::default() })
+        };
+
+        assert_eq!([add(0, 0), add(60, 60), add(120, 120)], [None, None, Some(2000)]);
+        assert_eq!([add(300, 120), add(420, 120)], [Some(800), Some(0)]);
+        assert_eq!([add(450, 10), add(570, 40)], [None, Some(500)]);
+        assert_eq!(add(100, 50), None);
     }
 
     #[test]

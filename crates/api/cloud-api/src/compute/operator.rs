@@ -2,7 +2,10 @@
 
 use super::servers::Server;
 use crate::object::Object;
-use crate::{Between, Defaulted, Enveloped, Flag, IdOf, Json, Late, List, Text, choice, request, response};
+use crate::{
+    Between, Count, Defaulted, Enveloped, Flag, IdOf, Json, Late, List, MapOf, Text, choice, request,
+    response,
+};
 
 choice! {
     /// The steps that replace the cloud's CAs: new ones are trusted, then used, and then trusted alone.
@@ -69,6 +72,11 @@ request! {
     pub struct ReportUefi: Closed {
         server: Text<1, 255>,
         variables: Text<1, { 1 << 17 }>,
+    }
+    /// An agent's `POST /agents/{host}/load`, as `host_state::usage::HostLoad`.
+    pub struct ReportLoad: Open {
+        /// Millicores, by the servers' ids.
+        guests: MapOf<Text<1, 255>, Count<0>, 10_000>,
     }
 }
 

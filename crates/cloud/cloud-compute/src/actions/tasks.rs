@@ -309,6 +309,7 @@ fn bury(state: &mut State, mut s: Server, now: Timestamp) {
     (s.disks, s.nics) = (Vec::new(), Vec::new());
     state.compute.guests.remove(&s.id);
     state.compute.crashes.remove(&s.id);
+    state.compute.hinted_servers.remove(&s.id);
     state.compute.tpms.remove(&s.id);
     state.compute.uefi_variables.remove(&s.id);
     state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));

@@ -174,7 +174,7 @@ pub fn handle_report(state: &mut State, host: &str, report: &AgentReport) {
 }
 
 /// What a running guest demands of the processor of the host that takes it over.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GuestCpu {
     /// The features that it may use.
     pub features: Vec<String>,

@@ -122,6 +122,7 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
         reports_cpus: state.level() >= CloudLevel::V3,
         reports_crashes: state.level() >= CloudLevel::V5,
         reports_uefi: state.level() >= CloudLevel::V5,
+        reports_load: state.level() >= CloudLevel::V5,
         is_only_host: has_one_host(state),
         router_withdrawals: cloud_network::router_withdrawals(state, host),
     }
@@ -198,6 +199,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
         reports_cpus: state.level() >= CloudLevel::V3,
         reports_crashes: state.level() >= CloudLevel::V5,
         reports_uefi: state.level() >= CloudLevel::V5,
+        reports_load: state.level() >= CloudLevel::V5,
         is_only_host: has_one_host(state),
         router_withdrawals: cloud_network::router_withdrawals(state, &host.name),
     })

@@ -5,11 +5,13 @@
 //!   guests in a fence.
 //! - `hypervisors`, `aggregates`: hosts as administrators see and group them.
 //! - `scheduler`: the host for a server. `aggregate_specs`: which aggregates a flavor asks for.
+//! - `failover_room`: whether a host's servers would fit on the others.
 
 pub mod agents;
 pub mod aggregate_specs;
 pub mod aggregates;
 pub mod desired;
+pub mod failover_room;
 pub mod failure;
 pub mod fence;
 pub mod hypervisors;

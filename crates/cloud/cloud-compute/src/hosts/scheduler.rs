@@ -19,7 +19,7 @@ const ENOUGH: usize = 64;
 const WITH_CPU: &str = "with the CPU";
 
 /// The needs of a server.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestSpec {
     pub vcpus: u32,
     pub ram_mib: u64,
@@ -49,6 +49,24 @@ impl RequestSpec {
         let specs = size.specs.iter().filter_map(scoped).collect();
         RequestSpec { vcpus: size.vcpus, ram_mib: size.ram_mib, specs, ..RequestSpec::default() }
     }
+
+    /// The needs whose hosts are the same wherever the servers are, and however large.
+    pub fn without_placement(&self) -> RequestSpec {
+        RequestSpec { vcpus: 0, ram_mib: 0, not: Vec::new(), group: None, ..self.clone() }
+    }
+
+    fn has_vcpus(&self, capacity: &Used, used: &Used) -> bool {
+        used.vcpus.saturating_add(self.vcpus) <= capacity.vcpus
+    }
+
+    fn has_memory(&self, capacity: &Used, used: &Used) -> bool {
+        used.ram_mib + self.ram_mib <= capacity.ram_mib
+    }
+
+    /// How many of its group's other members a host has.
+    fn members_on(&self, host: &str) -> usize {
+        self.group.iter().flat_map(|(_, _, hosts)| hosts).filter(|name| *name == host).count()
+    }
 }
 
 /// The capacity that its servers take of a host.
@@ -56,11 +74,16 @@ pub fn used(all: &Tables, host: &str) -> Used {
     all.servers.totals(ServersBy::Host(host)).into()
 }
 
+/// The real processors that a host has for its servers.
+pub fn processors(host: &Host) -> u32 {
+    host.facts.as_ref().map_or(0, |facts| facts.vcpus.saturating_sub(host.reserved.cpus))
+}
+
 /// The capacity of a host that servers can take.
 pub fn capacity(host: &Host) -> Used {
     let Some(f) = &host.facts else { return Used::default() };
     Used {
-        vcpus: f.vcpus.saturating_sub(host.reserved.cpus).saturating_mul(VCPU_RATIO),
+        vcpus: processors(host).saturating_mul(VCPU_RATIO),
         ram_mib: f.memory_mib.saturating_sub(host.reserved.memory_mib),
         disk_gib: f.disk_gib,
         servers: 0,
@@ -114,7 +137,7 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
     }
 
     if let Some((policy, most, hosts)) = &spec.group {
-        let count = |h: &Host| hosts.iter().filter(|o| **o == h.name).count();
+        let count = |h: &Host| spec.members_on(&h.name);
         let fits: Option<Fits<'a>> = match policy.as_str() {
             "affinity" if !hosts.is_empty() => Some(Box::new(move |h| count(h) > 0)),
             "anti-affinity" => Some(Box::new(move |h| count(h) < *most as usize)),
@@ -145,14 +168,50 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
     filters
 }
 
+/// What [`select_host`] demands of a host, for a caller that proposes the hosts itself.
+pub struct Conditions<'a> {
+    all: &'a Tables,
+    spec: &'a RequestSpec,
+    filters: Vec<Filter<'a>>,
+}
+
+impl<'a> Conditions<'a> {
+    pub fn new(all: &'a Tables, spec: &'a RequestSpec) -> Conditions<'a> {
+        Conditions { all, spec, filters: filters(all, spec) }
+    }
+
+    /// True if a host may take the server, given the room.
+    pub fn passes_filters(&self, host: &Host) -> bool {
+        self.filters.iter().all(|(_, fits)| fits(host))
+    }
+
+    /// True if it may, and has the room.
+    pub fn admits(&self, host: &Host) -> bool {
+        let capacity = capacity(host);
+        let used = used(self.all, &host.name);
+        self.spec.has_vcpus(&capacity, &used)
+            && self.spec.has_memory(&capacity, &used)
+            && self.passes_filters(host)
+    }
+}
+
+/// True if a server's group, also a soft one, is no worse off for a move that nothing forces.
+pub fn keeps_group(spec: &RequestSpec, source: &str, target: &str) -> bool {
+    match spec.group.as_ref().map(|(policy, _, _)| policy.as_str()) {
+        Some("affinity" | "soft-affinity") => spec.members_on(target) >= spec.members_on(source),
+        Some("soft-anti-affinity") => spec.members_on(target) <= spec.members_on(source),
+        _ => true,
+    }
+}
+
 /// The higher, the better: free memory in thousandths, and what a soft policy wants.
 fn weight(spec: &RequestSpec, host: &Host, capacity: &Used, used: &Used) -> i64 {
     let free_permille = capacity.ram_mib.saturating_sub(used.ram_mib) * 1000 / capacity.ram_mib.max(1);
     let mut weight = i64::try_from(free_permille).unwrap_or(0);
 
     // One member of the group counts as much as all of a host's memory.
-    if let Some((policy, _, member_hosts)) = &spec.group {
-        let members_here = member_hosts.iter().filter(|name| **name == host.name).count() as i64;
+    if let Some((policy, _, _)) = &spec.group {
+        let members_here = spec.members_on(&host.name) as i64;
         match policy.as_str() {
             "soft-affinity" => weight += 1000 * members_here,
             "soft-anti-affinity" => weight -= 1000 * members_here,
@@ -191,11 +250,11 @@ pub fn select_host(all: &Tables, spec: &RequestSpec, turn: u64) -> Result<String
 
         let capacity = capacity(host);
         let used = used(all, &host.name);
-        if used.vcpus.saturating_add(spec.vcpus) > capacity.vcpus {
+        if !spec.has_vcpus(&capacity, &used) {
             continue;
         }
         with_enough_vcpus += 1;
-        if used.ram_mib + spec.ram_mib > capacity.ram_mib {
+        if !spec.has_memory(&capacity, &used) {
             continue;
         }
 

@@ -1,7 +1,7 @@
 //! Emptying a host for maintenance. The operator's command repeats [`drain`] until nothing moves any more.
 //! So the cloud stores nothing of it but the migrations, and the command can be interrupted and run again.
 
-use super::moves;
+use super::{migrations, moves};
 use cloud_state::compute::{
     Host, Leftover, Migration, MigrationStatus, MigrationsBy, Server, ServersBy, VmState,
 };
@@ -52,7 +52,7 @@ fn set_enabled(state: &mut State, name: &str, enabled: bool, now: Timestamp) -> 
     Ok(host)
 }
 
-/// The host takes servers again. Those that have left do not come back by themselves.
+/// The host takes servers again. Those that have left come back only by rebalancing.
 pub fn enable(ctx: &Ctx<'_>, state: &mut State, host: &str) -> Result<(), Fault> {
     set_enabled(state, host, true, Timestamp::from(ctx.now)).map(drop)
 }
@@ -99,12 +99,7 @@ fn progress(state: &State, host: &Host, m: &Migration) -> DrainProgress {
             DrainProgress::Stuck(m.fault.clone().unwrap_or_default())
         }
         _ if m.live.is_none() && m.then.is_none() && !has_copy => DrainProgress::Moved(target),
-        status => {
-            let copied = m.live.as_ref().and_then(|live| live.progress).filter(|p| p.total > 0);
-            let copied = copied
-                .map(|p| format!(", {}%", p.total.saturating_sub(p.remaining).saturating_mul(100) / p.total));
-            DrainProgress::Pending(format!("{}, to {target}{}", status.word(), copied.unwrap_or_default()))
-        }
+        _ => DrainProgress::Pending(migrations::progress_text(m)),
     }
 }
 

@@ -92,7 +92,7 @@ pub fn evacuate(
 }
 
 /// What a server needs of its next host. Servers of its group that are down, too, do not bind it.
-fn need(state: &State, s: &Server) -> RequestSpec {
+pub fn need(state: &State, s: &Server) -> RequestSpec {
     let need = RequestSpec {
         zone: s.zone.clone(),
         not: s.host.iter().cloned().collect(),
@@ -132,14 +132,19 @@ pub fn explain_wait(state: &mut State, source: &str, why: &str, now: Timestamp) 
     }
 }
 
-/// The host on which a server of `source` would restart by itself now.
-fn restart_target(state: &State, s: &Server, source: &str, now: Timestamp) -> Option<String> {
+/// True if a server is to restart on another host when `source` is fenced.
+pub fn restarts_by_itself(s: &Server, source: &str) -> bool {
     let is_exempt = !RestartPolicy::of(&s.metadata).is_enabled;
 
     // A live migration's other host may have the guest.
     let is_migrating = s.step() == Some(&Step::Migration);
     // A suspended one runs nowhere, and would lose its memory.
-    if s.host.as_deref() != Some(source) || s.is_saved() || is_exempt || is_migrating || s.is_going() {
+    s.host.as_deref() == Some(source) && !(s.is_saved() || is_exempt || is_migrating || s.is_going())
+}
+
+/// The host on which a server of `source` would restart by itself now.
+fn restart_target(state: &State, s: &Server, source: &str, now: Timestamp) -> Option<String> {
+    if !restarts_by_itself(s, source) {
         return None;
     }
 

@@ -61,6 +61,7 @@ pub fn record(
         then,
         live: None,
         fault: None,
+        is_rebalancing: false,
     };
     all.migrations.put(migration.clone());
     Some(migration)
@@ -69,6 +70,17 @@ pub fn record(
 /// The migration of a server that is in progress.
 pub fn active<'s>(state: &'s State, server: &str) -> Option<&'s Migration> {
     state.compute.migrations.by(MigrationsBy::Active(server)).next()
+}
+
+/// `running, to host2, 40%`.
+pub fn progress_text(migration: &Migration) -> String {
+    let mut text =
+        format!("{}, to {}", migration.status.word(), migration.target.as_deref().unwrap_or_default());
+    if let Some(progress) = migration.live.as_ref().and_then(|live| live.progress).filter(|p| p.total > 0) {
+        let copied = progress.total.saturating_sub(progress.remaining);
+        text.push_str(&format!(", {}%", copied.saturating_mul(100) / progress.total));
+    }
+    text
 }
 
 /// A server's task has ended well.

@@ -26,6 +26,11 @@ fn choose(ctx: &Ctx<'_>, state: &State, need: &RequestSpec) -> Result<String, St
 
 /// The target of a live migration, or the reason why there is none.
 pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: RequestSpec) -> Result<String, String> {
+    choose(ctx, state, &live_spec(state, s, need)?)
+}
+
+/// Adds what a live migration needs of its target, unless the server cannot migrate live at all.
+pub fn live_spec(state: &State, s: &Server, need: RequestSpec) -> Result<RequestSpec, String> {
     let name = s.host.as_deref().unwrap_or_default();
     if need.host.as_deref() == Some(name) {
         return Err(format!("Unable to migrate instance ({}) to current host ({name}).", s.id));
@@ -41,7 +46,7 @@ pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: RequestSpec) 
         return Err(format!("The agent of host {name} takes no part in live migrations. Upgrade it."));
     }
 
-    choose(ctx, state, &RequestSpec { live: Some(GuestCpu::of(&state.compute, s, facts)), ..need })
+    Ok(RequestSpec { live: Some(GuestCpu::of(&state.compute, s, facts)), ..need })
 }
 
 /// Queues a live migration, or records why it has no target.

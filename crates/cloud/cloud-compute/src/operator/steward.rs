@@ -2,6 +2,7 @@
 //! rights to backups.
 
 use crate::guests::crashes;
+use crate::hosts::failover_room;
 use crate::{common, images};
 use cloud_api::Success;
 use cloud_api::compute::operator::{
@@ -137,6 +138,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
     Ok(Success::new(Health {
         checks: absent
             .chain(down)
+            .chain(failover_room::health_checks(state, ctx.local.options.host_failure))
             .chain(backends)
             .chain(refused)
             .chain(routers)

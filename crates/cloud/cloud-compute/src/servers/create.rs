@@ -13,6 +13,7 @@ use crate::hosts::hypervisors;
 use crate::hosts::scheduler::{RequestSpec, select_host};
 use crate::other_services::{self, ImageInfo, VolumeRequest, VolumeSource};
 use crate::policy as rule;
+use crate::rebalance::eligibility;
 use crate::resources::{flavors, quotas};
 use cloud_api::Accepted;
 use cloud_api::compute::create::{
@@ -44,6 +45,8 @@ struct Plan {
     networks: Networks,
     groups: Vec<String>,
     need: RequestSpec,
+    /// The servers that the hints `same_host` and `different_host` name.
+    hinted: Vec<String>,
     is_stopped: bool,
     /// The record without what each server has for itself.
     template: Server,
@@ -297,6 +300,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     };
 
     Ok(Plan {
+        hinted: [&hints.same_host[..], &hints.different_host[..]].concat(),
         name: request.name.trim().to_owned(),
         size,
         image,
@@ -492,6 +496,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     server.nics =
         other_services::ports_for(ctx, state, &server, &plan.networks, &plan.groups).map_err(named)?;
     guest::begin(state, &server);
+    eligibility::note_hints(state, &server, &plan.hinted);
 
     let mut steps = disks(ctx, state, plan, &mut server)?;
     crate::hardware::create(ctx, state, &mut server, &plan.disks, &mut steps)?;

@@ -95,7 +95,7 @@ pub(crate) fn has_events(batch: &Batch) -> bool {
     batch.changes.keys().any(|key| key.starts_with(Fence::PREFIX) || key.starts_with(Migration::PREFIX))
 }
 
-/// The lines for the fences that a commit raises or lifts, and for the servers that it restarts.
+/// The lines for the fences that a commit raises or lifts, and for the moves that the cloud begins.
 pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -> Vec<String> {
     let before = &before.compute;
     let after = &after.compute;
@@ -117,11 +117,15 @@ pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -
     });
 
     let new = changes.of::<Migration>().filter(|key| before.migrations.get(key).is_none());
-    let restarts = new
-        .filter_map(|key| after.migrations.get(key))
-        .filter(|m| m.kind == MigrationKind::Evacuation && m.user.is_none())
-        .map(|m| json!({"time": time(now), "event": "restart", "host": m.source, "id": m.server, "target": m.target}));
-    fences.chain(restarts).map(|event| format!("{event}\n")).collect()
+    let moves = new.filter_map(|key| after.migrations.get(key)).filter_map(|m| {
+        let event = match m.kind {
+            MigrationKind::Evacuation if m.user.is_none() => "restart",
+            _ if m.is_rebalancing => "rebalance",
+            _ => return None,
+        };
+        Some(json!({"time": time(now), "event": event, "host": m.source, "id": m.server, "target": m.target}))
+    });
+    fences.chain(moves).map(|event| format!("{event}\n")).collect()
 }
 
 impl AuditEntry {

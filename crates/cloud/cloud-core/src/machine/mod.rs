@@ -19,6 +19,7 @@ use crate::waiters::Waiters;
 use crate::waiting::{Checks, InFlightRequest, RequestOrigin};
 use crate::wire::{ClientResponse, Edge, ForwardedRequest, ForwardedResponse};
 use cloud_compute as compute;
+use cloud_compute::rebalance::Rebalancer;
 use cloud_identity as identity;
 use cloud_state::feed::Changes;
 use cloud_state::identity::{StrictDefaults, client_of};
@@ -136,6 +137,7 @@ pub struct Cloud {
     /// A [`CloudEvent::Resume`] is on its way.
     is_resuming: bool,
     jobs: Jobs,
+    rebalancer: Rebalancer,
     /// Since the services were last asked for their jobs.
     changes: Changes,
     quorum: QuorumInfo,
@@ -181,6 +183,7 @@ impl Cloud {
             is_resuming: false,
             proposed: None,
             jobs: Jobs::default(),
+            rebalancer: Rebalancer::default(),
             changes: Changes::default(),
             quorum: QuorumInfo::default(),
             resigned_until: None,
@@ -454,6 +457,7 @@ impl Cloud {
             // Some wait at the leader only.
             self.waiters.wake_all();
             self.local.hosts.restart_timeouts();
+            self.rebalancer = Rebalancer::default();
             self.begin_anew(out);
         }
 
@@ -492,6 +496,7 @@ impl Cloud {
             cloud_secret::housekeeping(&mut self.next, now);
             compute::follow_cloud_conf(&mut self.next, self.local.options.cpu.as_ref());
             compute::housekeeping(&mut self.next, &self.local.hosts, &self.local.options, now);
+            self.rebalancer.tick(&mut self.next, &self.local, now, &random);
         }
 
         self.changes.is_all = true;

@@ -4,16 +4,17 @@
 //! no token: it names a port that no listener has, so no client can send one.
 
 use super::{Membership, Stage, secret};
+use cloud_compute::rebalance::{RebalanceCommand, RebalanceResponse};
 use cloud_compute::{DrainReport, HostSettings, HostsReport};
 use cloud_identity::administrators::{self, AdminLogin, AdminReset};
 use cloud_identity::mirror::{self, DirectoryChange};
 use cloud_state::image::ImagesBy;
 use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
-use cloud_state::service::{May, change, no_jobs, none_finished};
+use cloud_state::service::{Entry, May, Run, change, no_jobs, none_finished};
 use cloud_state::{Ctx, Reply, Service, State};
 use cloud_volume::settings;
 use core::net::SocketAddr;
-use http_core::{Answer, Fault, Form, Method, Request};
+use http_core::{Answer, Fault, Form, Method, Request, Route};
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -21,6 +22,7 @@ use serde_json::json;
 /// More members make nothing safer, only slower.
 const MEMBERS_MAX: usize = 7;
 const NAME_BYTES_MAX: usize = 63;
+const LOADS_PATH: &str = "/loads";
 
 pub(crate) const SERVICE: Service = Service {
     kind: "members",
@@ -30,7 +32,14 @@ pub(crate) const SERVICE: Service = Service {
     port: 0,
     form: Form::Identity,
     microversions: None,
-    routes: &[change(Method::Post, "/", May::Everybody, run)],
+    routes: &[
+        change(Method::Post, "/", May::Everybody, run),
+        Route {
+            method: Method::Get,
+            path: LOADS_PATH,
+            entry: Entry::new(May::Everybody, Run::Leader(loads)),
+        },
+    ],
     absent: &[],
 
     jobs: no_jobs,
@@ -63,6 +72,8 @@ pub enum Command {
     EnableHost(String),
     /// Shows or sets the CPU model, or what a compute host reserves.
     Hosts(HostSettings),
+    /// Switches automatic rebalancing, or begins a planned move.
+    Rebalance(RebalanceCommand),
     /// Changes backends, pools and Ceph's users.
     Storage(settings::Change),
     /// Changes the LDAP directory of a domain, or the users and groups that come from it.
@@ -99,6 +110,9 @@ pub struct Response {
     /// For [`Command::Hosts`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hosts: Option<HostsReport>,
+    /// For [`Command::Rebalance`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebalance: Option<RebalanceResponse>,
     /// For [`Command::ResetAdmin`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<AdminLogin>,
@@ -122,6 +136,15 @@ impl Response {
     }
 }
 
+/// Asks the leader for the guests' loads. It is no command, because the answer to one enters the log.
+pub fn loads_request() -> Request {
+    Request { port_of: SERVICE.kind.to_owned(), ..Request::new(Method::Get, LOADS_PATH) }
+}
+
+fn loads(ctx: &Ctx<'_>, _: &State) -> Reply {
+    Ok(Answer::json(200, &json!(ctx.local.guest_loads.recent(ctx.now))))
+}
+
 fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let command = serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(e.to_string()))?;
     let view = &ctx.local.members;
@@ -131,6 +154,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut drain = None;
     let mut warnings = Vec::new();
     let mut hosts = None;
+    let mut rebalance = None;
     let mut login = None;
     match command {
         Command::ReportUpload(ticket) => {
@@ -143,6 +167,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Command::Drain { host, since } => drain = Some(cloud_compute::drain(ctx, state, &host, since)?),
         Command::EnableHost(host) => cloud_compute::enable(ctx, state, &host)?,
         Command::Hosts(settings) => hosts = Some(settings.apply(state)?),
+        Command::Rebalance(command) => rebalance = Some(command.apply(ctx, state)?),
         Command::Directory(change) => mirror::apply(state, ctx.now, change)?,
         Command::ResetAdmin(password_hash) => {
             let options = &ctx.local.options.roles;
@@ -165,7 +190,10 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     let members = Membership::of(&state.members).members;
-    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain, warnings, hosts, login })))
+    Ok(Answer::json(
+        200,
+        &json!(Response { members, stale_clients, drain, warnings, hosts, rebalance, login }),
+    ))
 }
 
 /// Refuses addresses that collide, or that not all members can reach.

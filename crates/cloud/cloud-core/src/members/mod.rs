@@ -15,7 +15,7 @@ pub(crate) mod secret;
 pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId, Replacement, owner_object};
 pub use cloud_state::secrets::{Secrets, Stage};
 pub(crate) use commands::SERVICE;
-pub use commands::{Command, Response};
+pub use commands::{Command, Response, loads_request};
 
 use cloud_identity::administrators::{self, AdminLogin, AdminReset};
 use cloud_state::State;

@@ -83,6 +83,7 @@ fn a_user_is_no_agent() {
         "POST /compute/agents/node/told {}",
         "GET /compute/agents/node/console-certificate?address=192.0.2.1",
         "POST /compute/agents/node/questions []",
+        "POST /compute/agents/node/load {}",
         "POST /compute/agents/node/password {}",
         "POST /compute/agents/node/tpm {}",
         "POST /compute/agents/node/uefi {}",

@@ -1,7 +1,7 @@
 //! [`Migration`]: one move of a server to another host or size, while it goes on and afterwards.
 
 use crate::index::{Entries, IndexKey};
-use crate::table::Row;
+use crate::table::{self, Row};
 use crate::timestamp::Timestamp;
 use host_state::migration::{Endpoint, Progress};
 use levels::CloudLevel;
@@ -68,6 +68,9 @@ pub struct Migration {
     pub live: Option<LiveMigration>,
     /// Why it has failed, or is being aborted.
     pub fault: Option<String>,
+    /// It is a move of rebalancing.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_rebalancing: bool,
 }
 
 /// What only a live migration has, while it is in progress.
@@ -106,6 +109,11 @@ impl Migration {
 impl Row for Migration {
     const PREFIX: &'static str = "compute/migration/";
     const SINCE: CloudLevel = CloudLevel::V2;
+    const MIGRATIONS: &'static [table::Migration] = &[table::Migration {
+        level: CloudLevel::V5,
+        up: |_| {},
+        down: |record| drop(record.as_object_mut().and_then(|fields| fields.shift_remove("is_rebalancing"))),
+    }];
 
     fn key(&self) -> String {
         Migration::key_of(self.number)

@@ -66,6 +66,10 @@ crate::table::tables! {
         actions: Action,
         /// Their moves.
         migrations: super::migration::Migration,
+        /// The settings of rebalancing.
+        rebalance: super::rebalancing::RebalanceSettings,
+        /// Servers that scheduler hints have placed.
+        hinted_servers: super::rebalancing::HintedServer,
         /// Tokens of consoles.
         consoles: ConsoleToken,
         /// The last of each kind of number.

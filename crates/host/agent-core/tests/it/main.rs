@@ -20,6 +20,7 @@ mod members;
 mod migrations;
 mod partial_failures;
 mod peers;
+mod rebalancing;
 mod records;
 mod resets;
 mod schemas;

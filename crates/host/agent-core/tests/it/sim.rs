@@ -5,19 +5,21 @@
 //! wants it, nothing is there twice or left behind, and the quotas count what is there. No address of a load
 //! balancer has two holders (`balancers.rs`).
 //!
-//! [`interruptions`] breaks long actions off.
+//! [`interruptions`] breaks long actions off. [`rebalancing`] judges plans for random sites.
 //!
 //! `LOLIGO_SEEDS=N` runs that seed, and prints its scenario.
 
 mod interruptions;
+mod rebalancing;
 
 use crate::evacuations::force_down;
 use crate::faults::Fault;
 use crate::members::{self, SLOTS};
 use crate::migrations;
+use crate::rebalancing::{begin, plan_of, switch};
 use crate::servers::{flavors, id_of, status, volume_root};
 use crate::volume_moves::{BACKENDS, add_backends, retype};
-use crate::world::World;
+use crate::world::{START, World};
 use cloud_core::members::Command;
 use host_state::disk_copy::Phase;
 use http_core::Method::{self, Delete, Get, Post};
@@ -69,6 +71,8 @@ struct Run {
     is_about_migrations: bool,
     /// From this round on the monitors know identities.
     identities_round: Option<u8>,
+    /// The operator begins planned moves, and the cloud rebalances by itself.
+    is_rebalanced: bool,
     /// How moves of volumes have ended.
     moves: Outcomes,
 }
@@ -166,6 +170,7 @@ impl Run {
             is_verbose,
             is_about_migrations: seed.is_multiple_of(2),
             identities_round: None,
+            is_rebalanced: seed % 7 == 4,
             moves: Outcomes::new(),
         }
     }
@@ -446,6 +451,12 @@ impl Run {
         self.w.command(|_| Command::EnableHost(host.clone())).expect("the host is there");
     }
 
+    /// Begins the first move of a plan. The faults that follow get in its way.
+    fn rebalance(&mut self) -> Option<u32> {
+        let plan = plan_of(self.w.state()?, &Default::default(), START + self.w.now, 1);
+        begin(&mut self.w, plan.moves.first()?)
+    }
+
     /// Evacuates a server from a host that is down, or is only said to be.
     fn evacuate(&mut self, id: &str) -> Option<()> {
         let path = format!("{SERVERS}/{id}");
@@ -709,6 +720,10 @@ impl Run {
     fn play(mut self) -> Result<Outcomes, String> {
         (self.w.peers.unreliable, self.w.delayed) = (60, 30);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
+        if self.is_rebalanced {
+            switch(&mut self.w, true, Some(1));
+        }
+
         for round in 0..80 {
             self.w.fences.has_identities |= self.identities_round == Some(round);
             if self.w.hosts[0].balancers.is_in_use && self.w.rng.one_in(3) {
@@ -726,6 +741,9 @@ impl Run {
             }
 
             self.one_deed();
+            if self.is_rebalanced {
+                self.rebalance();
+            }
             self.one_fault();
             let most = *self.w.rng.pick(&[5, 50]);
             let steps = self.w.rng.below(most) as u32;
@@ -763,7 +781,8 @@ impl Run {
             self.w.fences.events.iter().filter(is_by_identity).count() as u64,
         );
         for m in self.w.state().ok_or("there is no leader")?.compute.migrations.iter() {
-            *outcomes.entry(format!("{} {}", m.kind.word(), m.status.word())).or_default() += 1;
+            let kind = if m.is_rebalancing { "rebalancing" } else { m.kind.word() };
+            *outcomes.entry(format!("{kind} {}", m.status.word())).or_default() += 1;
         }
 
         Ok(outcomes)
@@ -802,7 +821,7 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 
 #[test]
 fn whatever_fails_in_the_end_the_desired_state_is_reached() {
-    let seeds = testkit::seeds([2, 783, 1003, 1009, 1191, 700_409]);
+    let seeds = testkit::seeds([2, 11, 783, 1003, 1009, 1191, 700_409]);
     let count = seeds.len();
 
     let mut outcomes = Outcomes::new();

@@ -151,6 +151,10 @@ pub fn for_check(code: &str) -> &'static str {
         "CLOUD_HOST_DOWN" => {
             "Check the host, and its unit `loligo-agent`. For maintenance: `loligo cloud host drain NAME`."
         }
+        "CLOUD_FAILOVER_NO_ROOM" => {
+            "See how full the hosts are: `loligo cloud rebalance plan`. Add a host, or delete or shelve servers. \
+             Exempt a server that may stay down: `openstack server set --property HA_Enabled=false SERVER`."
+        }
         "CLOUD_BACKEND_DOWN" => "Check the backend's cluster and pool: `loligo cloud backend check`.",
         "CLOUD_DIRECTORY_DOWN" => {
             "While no server answers, its users cannot log in, and those who are disabled there keep their access \

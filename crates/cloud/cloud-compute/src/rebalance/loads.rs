@@ -1,0 +1,24 @@
+//! How busy the guests are, as their hosts report it. Nothing of it enters the log.
+
+use crate::hosts::agents::host;
+use cloud_api::NoContent;
+use cloud_api::compute::operator::ReportLoad;
+use cloud_route::Deferred;
+use cloud_state::{Ctx, Halt, State};
+
+/// `POST /agents/{host}/load`. It is no heartbeat.
+pub fn post(ctx: &Ctx<'_>, state: &State, report: Deferred<ReportLoad>) -> Result<NoContent, Halt> {
+    let host = host(ctx, state)?;
+    let load = report.0?;
+
+    for (id, millicores) in load.guests {
+        let server = state.compute.servers.get(&id);
+        if let Some(server) = server.filter(|server| server.host.as_ref() == Some(&host.name)) {
+            let most = server.size.vcpus.saturating_mul(1000);
+            let millicores = u32::try_from(millicores).map_or(most, |reported| reported.min(most));
+            ctx.local.guest_loads.record(ctx.now, id, millicores);
+        }
+    }
+
+    Ok(NoContent::EMPTY)
+}
