@@ -8,7 +8,7 @@ use std::process::Command;
 const FOLDER: &str = "tests/integration";
 
 /// Crates whose examples the tests run.
-const WITH_EXAMPLES: [&str; 2] = ["rados", "rbd"];
+const WITH_EXAMPLES: [&str; 3] = ["libvirt", "rados", "rbd"];
 
 /// The file of a job's name: `tests/integration/s3/test_iam.py` of `s3/iam`.
 pub fn file_of(name: &str) -> String {

@@ -10,9 +10,9 @@ mod migration;
 
 use crate::calls::{
     AgentCommand, Attach, AuthList, BlockResize, BlockSizes, CONFIG, Create, Define, DefineSecret, Destroy,
-    Detach, DetachAlias, DomainByUuid, DomainState, DomainXml, LIVE, Nmi, Open, Procedure, Register, Reset,
-    Resume, START_FORCE_BOOT, START_PAUSED, Save, SecretByUuid, SetSecret, Shutdown, Statistics, Suspend,
-    Undefine, UndefineSecret, XML_INACTIVE,
+    Detach, DetachAlias, DomainByUuid, DomainState, DomainXml, HypervisorVersion, LIVE, Nmi, Open, Procedure,
+    Register, Reset, Resume, START_FORCE_BOOT, START_PAUSED, Save, SecretByUuid, SetSecret, Shutdown,
+    Statistics, Suspend, Undefine, UndefineSecret, XML_INACTIVE,
 };
 use crate::command::State;
 use crate::event::{Event, Lifecycle, ShutoffReason};
@@ -32,6 +32,8 @@ use uuid::Uuid;
 /// The size of disks that nobody has changed.
 const DISK_BYTES: u64 = 1 << 30;
 const VNC_PORT: i32 = 5900;
+/// That of Debian 12.
+const QEMU_VERSION: u64 = 7_002_022;
 
 /// A machine as it really is, for tests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -168,6 +170,7 @@ impl Daemon {
         match request.procedure().1 {
             AuthList::NUMBER => answer(request, |_: AuthList| Ok(vec![0])),
             Open::NUMBER if request.procedure().0 == Open::PROGRAM => answer(request, |_: Open| Ok(())),
+            HypervisorVersion::NUMBER => answer(request, |_: HypervisorVersion| Ok(QEMU_VERSION)),
             Register::NUMBER => answer(request, |call: Register| Ok(call.event)),
             DefineSecret::NUMBER => answer(request, |call: DefineSecret| self.define_secret(&call.xml)),
             SetSecret::NUMBER => answer(request, |call: SetSecret| {

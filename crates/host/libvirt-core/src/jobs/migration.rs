@@ -1,6 +1,7 @@
 //! The calls behind each [`MigrationStep`].
 
 use super::context::JobContext;
+use super::emulation::can_move_live;
 use super::power::{cut, find, find_if_exists};
 use crate::calls::{
     AbortJob, IsPersistent, JobStatistics, MIGRATE_AUTO_CONVERGE, MIGRATE_LIVE, MIGRATE_PAUSED,
@@ -42,7 +43,8 @@ pub(super) async fn step(ctx: &JobContext, uuid: Uuid, step: MigrationStep) -> R
         MigrationStep::Perform { cookie, socket } => {
             let domain = find(ctx, uuid).await?;
             let params = vec![uri(&socket)];
-            let perform = MigratePerform { domain, to: None, params, cookie, flags: FLAGS };
+            let flags = if can_move_live(ctx, &domain).await? { FLAGS } else { FLAGS & !MIGRATE_LIVE };
+            let perform = MigratePerform { domain, to: None, params, cookie, flags };
             return ctx.call(perform).await.map(Outcome::Cookie);
         }
         MigrationStep::Finish { name, cookie, paused } => {

@@ -9,6 +9,7 @@ mod block_copy;
 mod context;
 mod cpu;
 mod devices;
+mod emulation;
 mod guest;
 mod handshake;
 mod migration;

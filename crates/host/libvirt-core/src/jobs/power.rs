@@ -1,6 +1,7 @@
 //! Definitions, and domains that begin, stand still and end.
 
 use super::context::JobContext;
+use super::emulation;
 use super::timeouts::JobTimeouts;
 use crate::calls::{
     Create, Define, Destroy, DomainByUuid, DomainState, RESTORE_PAUSED, Reset, RestoreFrom, Resume, Save,
@@ -65,7 +66,8 @@ fn explain_firmware(fault: Fault) -> Fault {
 }
 
 pub(super) async fn define(ctx: &JobContext, domain: &Domain) -> Result<(), Fault> {
-    ctx.call(Define { xml: domain.element().to_xml(), flags: 0 }).await.map(drop).map_err(explain_firmware)
+    let xml = emulation::definition(ctx, domain).await?.to_xml();
+    ctx.call(Define { xml, flags: 0 }).await.map(drop).map_err(explain_firmware)
 }
 
 pub(super) async fn start(ctx: &JobContext, uuid: Uuid, flags: u32) -> Result<(), Fault> {

@@ -2,7 +2,7 @@
 //!
 //! libvirt fills in the rest: addresses on buses, controllers, aliases, the path of QEMU.
 
-use super::{Disk, Element, Interface, IoThreads, Listen, NovaMetadata, cpu, machine};
+use super::{Disk, Element, Interface, IoThreads, Listen, NovaMetadata, cpu, machine, padding};
 use host_state::hardware::{Hardware, Topology};
 use uuid::Uuid;
 
@@ -91,9 +91,8 @@ impl Domain {
     }
 }
 
-/// Sets the variable for this domain's QEMU alone. libvirt logs such a domain as tainted (`custom-argv`).
+/// Sets the variable for this domain's QEMU alone.
 fn library_path(folder: &str) -> Element {
-    Element::new("qemu:commandline")
-        .with("xmlns:qemu", "http://libvirt.org/schemas/domain/qemu/1.0")
+    padding::command_line()
         .holding([Element::new("qemu:env").with("name", "LD_LIBRARY_PATH").with("value", folder)])
 }

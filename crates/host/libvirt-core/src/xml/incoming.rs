@@ -1,6 +1,6 @@
 //! The description of a guest that comes in by a live migration.
 
-use super::{Domain, Element, ObservedDevice, ObservedDomain};
+use super::{Domain, Element, ObservedDevice, ObservedDomain, padding};
 
 /// Parts of a domain that belong to its host. libvirt fills in those that the target does not name.
 /// `cputune` must fit the host's version of cgroups.
@@ -34,8 +34,13 @@ impl Domain {
             return Err("a guest cannot move between KVM and emulation while it runs".to_owned());
         }
 
+        // The memory keeps its size, but no argument of the source reaches this host's QEMU.
+        let is_padded = padding::is_padded(&running);
         running.attributes.retain(|(name, _)| name == "type");
         replace(&mut running, Some(&own), &HOST_PARTS);
+        if is_padded {
+            padding::pad(&mut running);
+        }
 
         let known = ObservedDomain::of(&own);
         let own = own.child("devices");

@@ -9,6 +9,7 @@ mod io_threads;
 mod machine;
 mod nova_metadata;
 mod observed;
+pub(crate) mod padding;
 mod vnc;
 
 pub use cpu::{cpu_definition, cpu_features, cpu_models, host_model};

@@ -1,10 +1,13 @@
 //! Commands on [`Fake`]: the contract, and what goes wrong between.
 
+use host_state::hardware::Firmware;
 use libvirt_core::contract::{self, Stage};
-use libvirt_core::xml::{Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Listen, Rbd, Source};
+use libvirt_core::xml::{
+    Device, DeviceName, Disk, DiskOptions, Domain, Element, Hardware, Listen, Rbd, Source,
+};
 use libvirt_core::{
     CopyState, CopyStep, DiskCopy, ErrorNumber, Fake, Fault, FaultProfile, Hidden, Hypervisor, JobTimeouts,
-    Outcome, Report, Secret, SecretKind, State, Stop, VirtCommand,
+    MigrationStep, Outcome, Report, Secret, SecretKind, State, Stop, VirtCommand,
 };
 use std::time::Duration;
 use uuid::Uuid;
@@ -259,5 +262,55 @@ fn a_guest_whose_pivot_libvirt_has_forgotten_does_not_go_on() {
     assert!(
         ends.contains(&forgotten) && ends.iter().all(|end| *end == forgotten || *end == known),
         "{ends:?}"
+    );
+}
+
+fn started(domain: Domain) -> World {
+    let mut w = World::new(7, FaultProfile::GOOD);
+    for command in
+        [VirtCommand::Keep(secret()), VirtCommand::Define(Box::new(domain)), VirtCommand::Start(ID)]
+    {
+        w.execute(command).unwrap();
+    }
+    w
+}
+
+#[test]
+fn an_emulated_guest_of_an_old_qemu_runs_during_its_migration_only_with_padded_memory() {
+    for (accelerated, firmware, is_padded, during_the_copy) in [
+        (false, Firmware::Bios, true, State::Running),
+        (false, Firmware::SecureUefi, false, State::Paused),
+        (true, Firmware::Bios, false, State::Running),
+    ] {
+        let hardware = Hardware { firmware, ..Hardware::default() };
+        let mut w = started(Domain { accelerated, hardware, memory_mib: 4096, ..domain() });
+        assert_eq!(w.fake.definition(ID).unwrap().contains("size=4194312k"), is_padded);
+
+        let perform = MigrationStep::Perform { cookie: String::new(), socket: String::new() };
+        let ticket = w.give(VirtCommand::Migrate(ID, perform));
+        while let Ok(Outcome::Progress { total: 0, .. }) =
+            w.execute(VirtCommand::Migrate(ID, MigrationStep::Progress))
+        {}
+        assert_eq!(w.fake.machines()[&ID].state, during_the_copy);
+
+        w.give(VirtCommand::Migrate(ID, MigrationStep::Abort));
+        assert!(w.wait(ticket).is_err());
+        assert_eq!(w.fake.machines()[&ID].state, State::Running);
+    }
+}
+
+#[test]
+fn an_incoming_guest_keeps_its_padding_and_no_other_argument() {
+    let source = Domain { library_path: Some("/there".into()), ..domain() };
+    let running = started(source).fake.definition(ID).unwrap().replacen("--object", "--chroot", 1);
+
+    let target = Domain { library_path: Some("/here".into()), ..domain() };
+    let incoming = target.incoming(Element::parse(&running).unwrap()).unwrap();
+    let line = incoming.child("qemu:commandline").unwrap();
+    let words = Vec::from_iter(line.children.iter().filter_map(|word| word.attribute("value")));
+    assert_eq!(
+        words.join(" "),
+        "--m size=32776k --object memory-backend-ram,id=padded-ram,size=32776k \
+         --machine memory-backend=padded-ram /here"
     );
 }

@@ -2,8 +2,8 @@
 
 use super::{Act, Daemon, Guest, Live, answer, parse, refuse};
 use crate::calls::{
-    AbortJob, IsPersistent, JobStatistics, MIGRATE_PAUSED, MigrateBegin, MigrateConfirm, MigrateFinish,
-    MigratePerform, MigratePrepare, MigrationDowntime, Procedure,
+    AbortJob, IsPersistent, JobStatistics, MIGRATE_LIVE, MIGRATE_PAUSED, MigrateBegin, MigrateConfirm,
+    MigrateFinish, MigratePerform, MigratePrepare, MigrationDowntime, Procedure,
 };
 use crate::event::{Lifecycle, ShutoffReason};
 use crate::frame::Request;
@@ -67,6 +67,9 @@ impl Daemon {
             MigratePerform::NUMBER => answer(request, |call: MigratePerform| {
                 let live = self.idle(call.domain.uuid)?;
                 live.job = Some(Job::Sending { sent: 0, was_paused: live.is_paused });
+                if call.flags & MIGRATE_LIVE == 0 {
+                    self.halt(call.domain.uuid, true)?;
+                }
                 self.acts.push(Act::Send(call.domain.uuid));
                 Ok(String::new())
             }),
