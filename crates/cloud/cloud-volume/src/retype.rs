@@ -157,23 +157,24 @@ pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, body: Retype) -> 
 
     if scheduler::check_specs(ctx.local, &state.volume, from, &new.specs).is_ok() {
         moves::set_type(state, &mut v, &new.id);
-    } else {
-        // It stays in its zone, unless the type names zones.
-        let zone = (!new.specs.contains_key(scheduler::ZONES_SPEC)).then(|| from.zone());
-        let request =
-            scheduler::BackendRequest { specs: &new.specs, gib: v.size, near: None, zone, affinity: None };
-        let why = match scheduler::choose(ctx.local, &state.volume, &request).cloned() {
-            Ok(to) if may_move => return go(ctx, state, v, &to, Some(new.id), Status::Retyping),
-            Ok(_) => "It needs another backend, and its migration_policy is 'never'.".to_owned(),
-            Err(why) => why,
-        };
-
-        // Cinder schedules after its response, so clients expect 202, and look for a message.
-        (v.why, v.since) = (Some(format!("The volume was not retyped to {}. {why}", new.name)), now);
+        state.volume.save(Volume { updated: Some(now), ..v });
+        return Ok(Accepted::EMPTY);
     }
 
-    state.volume.save(Volume { updated: Some(now), ..v });
-    Ok(Accepted::EMPTY)
+    // It stays in its zone, unless the type names zones.
+    let zone = (!new.specs.contains_key(scheduler::ZONES_SPEC)).then(|| from.zone());
+    let request =
+        scheduler::BackendRequest { specs: &new.specs, gib: v.size, near: None, zone, affinity: None };
+    let why = match scheduler::choose(ctx.local, &state.volume, &request).cloned() {
+        Ok(to) if may_move => return go(ctx, state, v, &to, Some(new.id), Status::Retyping),
+        Ok(_) => {
+            "It needs another backend, and its migration_policy is 'never'. Ask for 'on-demand'.".to_owned()
+        }
+        Err(why) => why,
+    };
+
+    // Cinder answers 202 and leaves a message, which no client shows unasked.
+    Err(refuse(&v, &format!("cannot be retyped to {}. {why}", new.name)).into())
 }
 
 /// The enabled backend that a request's `host` names.

@@ -165,11 +165,25 @@ impl Scene {
 }
 
 #[test]
+fn a_retype_that_would_do_nothing_is_refused_with_its_cause() {
+    let mut s = Scene::free();
+    let nowhere = json!({"name": "nowhere", "extra_specs": {"volume_backend_name": "gone"}});
+    s.w.ok(Post, &format!("{}/types", s.root), json!({"volume_type": nowhere}));
+
+    for (body, cause) in [
+        (json!({"os-retype": {"new_type": "fast"}}), "migration_policy is 'never'"),
+        (retype("nowhere"), "cannot be retyped to nowhere. No valid backend"),
+    ] {
+        let answer = s.w.api_request(Post, &format!("{}/action", s.path()), body);
+        assert_eq!(answer.status, 400);
+        assert!(answer.value().to_string().contains(cause), "{}", answer.value());
+        assert_eq!(s.show("volume_type"), "ceph");
+    }
+}
+
+#[test]
 fn a_free_volume_moves_and_its_quota_follows_its_type() {
     let mut s = Scene::free();
-    assert_eq!(s.action(json!({"os-retype": {"new_type": "fast"}})), 202);
-    assert!(s.show("volume_type") == "ceph" && s.message().contains("migration_policy is 'never'"));
-
     let quota = format!("{0}/os-quota-sets/{1}", s.root, &s.root["/volume/v3/".len()..]);
     for (limit, status) in [(1, 413), (2, 202)] {
         s.w.ok(Put, &quota, json!({"quota_set": {"gigabytes_fast": limit}}));
