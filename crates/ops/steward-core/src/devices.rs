@@ -1,7 +1,7 @@
 //! What `smartctl`'s JSON says of a disk, for ATA, NVMe and SCSI.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Stock's option that `ceph device monitoring` sets.
@@ -18,6 +18,8 @@ const SAMPLES_MAX: usize = 30;
 const REPORT_BYTES_MAX: usize = 48 << 10;
 /// A count that has risen is a fault for so many seconds.
 const RISE_SECONDS: i64 = 30 * 86_400;
+/// The key under which the report of a RAID controller's volume has those of the controller's disks.
+const CONTROLLER_DISKS: &str = "controller_disks";
 
 /// The digest of a disk's reports.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -56,6 +58,40 @@ fn wear_percent(report: &Value) -> Option<u64> {
         .or(left.and_then(|row| 100u64.checked_sub(row["value"].as_u64()?)))
 }
 
+/// The report of a RAID controller's volume, from those of the controller's disks.
+pub fn volume_report(disks: Vec<Value>) -> Value {
+    let judged = Vec::from_iter(disks.iter().filter(|disk| disk.get("smart_status").is_some()));
+    let Some(first) = judged.first() else {
+        return json!({"error": "smartctl reaches no disk of its RAID controller"});
+    };
+
+    let has_passed = judged.iter().all(|disk| disk["smart_status"]["passed"] != false);
+    json!({"smart_status": {"passed": has_passed}, "local_time": first["local_time"], CONTROLLER_DISKS: disks})
+}
+
+fn controller_disks(report: &Value) -> &[Value] {
+    report[CONTROLLER_DISKS].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A text of a report, as far as it fits into a line of health.
+fn printable(text: &Value) -> String {
+    format!("{:.64}", text.as_str().unwrap_or_default().escape_debug().to_string())
+}
+
+fn name_at_controller(disk: &Value) -> String {
+    let name = format!("disk {} of its controller", printable(&disk["device"]["type"]));
+    match disk.get("serial_number") {
+        Some(serial) => format!("{name}, serial number {}", printable(serial)),
+        None => name,
+    }
+}
+
+/// A line for each disk of a volume's controller that gives no verdict.
+pub fn unwatched_disks(report: &Value, now: i64) -> Vec<String> {
+    let line = |disk| Some(format!("{}: {}", name_at_controller(disk), why_no_verdict(disk, now)?));
+    controller_disks(report).iter().filter_map(line).collect()
+}
+
 /// Why a report does not tell whether its disk is well. `None` if it does.
 pub fn why_no_verdict(report: &Value, now: i64) -> Option<String> {
     if report.get("smart_status").is_none() {
@@ -77,14 +113,42 @@ impl Device {
         format!("device-health/{id}")
     }
 
-    /// Takes a new report. Old disks have a few old errors, so those count only when they rise.
+    /// Takes a new report.
     pub fn update(&mut self, report: &Value, now: i64) {
+        match controller_disks(report) {
+            [] => self.update_disk(report, now),
+            disks => self.update_volume(disks, now),
+        }
+    }
+
+    /// A volume has the faults and the counts of all disks, and the serial number of the worst.
+    fn update_volume(&mut self, disks: &[Value], now: i64) {
+        let before = std::mem::take(self).counts;
+        let mut digests = Vec::new();
+        for report in disks {
+            let prefix = format!("{}: ", name_at_controller(report));
+            let own =
+                before.iter().filter_map(|(name, count)| Some((name.strip_prefix(&prefix)?.into(), *count)));
+            let mut disk = Device { counts: own.collect(), ..Device::default() };
+            disk.update_disk(report, now);
+
+            self.faults.extend(disk.faults.iter().map(|fault| format!("{prefix}{fault}")));
+            self.counts.extend(disk.counts.iter().map(|(name, count)| (format!("{prefix}{name}"), *count)));
+            digests.push(disk);
+        }
+
+        // The line about a fault names its disk by itself, and that about wear does not.
+        self.wear_percent = digests.iter().filter_map(|disk| disk.wear_percent).max();
+        let is_worn = |disk: &Device| disk.wear_percent.is_some_and(|percent| percent >= WORN_PERCENT);
+        let rank = |disk: &Device| (disk.wear_percent.filter(|_| is_worn(disk)), disk.faults.len());
+        self.serial = digests.into_iter().max_by_key(rank).map(|disk| disk.serial).unwrap_or_default();
+    }
+
+    /// Old disks have a few old errors, so those count only when they rise.
+    fn update_disk(&mut self, report: &Value, now: i64) {
         let nvme = &report["nvme_smart_health_information_log"];
         let scsi = &report["scsi_error_counter_log"];
-        self.serial = format!(
-            "{:.64}",
-            report["serial_number"].as_str().unwrap_or_default().escape_debug().to_string()
-        );
+        self.serial = printable(&report["serial_number"]);
 
         self.wear_percent = wear_percent(report);
         self.faults = Vec::from_iter(
@@ -137,7 +201,7 @@ impl History {
             device.update(report, now);
             let counts: BTreeMap<_, _> =
                 device.counts.iter().map(|(name, (count, _))| (name, count)).collect();
-            serde_json::json!({"wear_percent": device.wear_percent, "faults": device.faults, "counts": counts})
+            json!({"wear_percent": device.wear_percent, "faults": device.faults, "counts": counts})
         };
 
         let name = schedule::timestamp(now).strftime("%Y%m%d-%H%M%S").to_string();
@@ -155,7 +219,6 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn old_errors_are_no_fault_until_they_rise() {
@@ -176,6 +239,31 @@ mod tests {
         assert_eq!(faults(ata(9, 2), 1), "2 unreadable sectors; 9 reallocated sectors, and rising");
         assert_eq!(faults(ata(9, 0), 30), "9 reallocated sectors, and rising");
         assert_eq!(faults(ata(9, 0), 31), "");
+    }
+
+    #[test]
+    fn a_volume_follows_each_disk_of_its_controller_by_itself() {
+        let disk = |number: u32, serial: &str, defects: u64, wear: u64| {
+            json!({
+                "device": {"type": format!("megaraid,{number}")},
+                "serial_number": serial,
+                "smart_status": {"passed": true},
+                "scsi_grown_defect_list": defects,
+                "scsi_percentage_used_endurance_indicator": wear,
+            })
+        };
+        let mut volume = Device::default();
+        let mut update = |disks: [Value; 2]| {
+            volume.update(&volume_report(disks.into()), 0);
+            (volume.faults.join("; "), volume.serial.clone(), volume.wear_percent)
+        };
+
+        assert_eq!(update([disk(0, "A", 2, 1), disk(1, "B", 50, 7)]).0, "");
+        let fault = "disk megaraid,0 of its controller, serial number A: 3 reallocated sectors, and rising";
+        assert_eq!(update([disk(0, "A", 3, 1), disk(1, "B", 50, 7)]), (fault.into(), "A".into(), Some(7)));
+
+        // The successor in its slot has a past of its own.
+        assert_eq!(update([disk(0, "C", 9, 95), disk(1, "B", 50, 7)]), (String::new(), "C".into(), Some(95)));
     }
 
     #[test]

@@ -61,13 +61,18 @@ pub async fn scrape(cluster: Cluster, is_requested: bool) -> anyhow::Result<Vec<
     let mut reports = stream::iter(&users).map(request).buffer_unordered(AT_ONCE);
     while let Some(report) = reports.next().await {
         let Some((id, osd, report)) = report else { continue };
-        match devices::why_no_verdict(&report, backup::now()) {
-            None => store(&cluster, &id, &report).await?,
-            // The disk keeps its last verdict.
-            Some(why) => {
-                let line = format!("{id} (osd.{osd}) is not watched: {why}");
-                unwatched.push(Check::warning(devices::UNWATCHED, line));
+        let reasons = match devices::why_no_verdict(&report, backup::now()) {
+            None => {
+                store(&cluster, &id, &report).await?;
+                devices::unwatched_disks(&report, backup::now())
             }
+            // The disk keeps its last verdict.
+            Some(why) => vec![why],
+        };
+
+        if !reasons.is_empty() {
+            let line = format!("{id} (osd.{osd}) is not watched: {}", reasons.join("; "));
+            unwatched.push(Check::warning(devices::UNWATCHED, line));
         }
     }
 

@@ -134,11 +134,12 @@ pub fn for_check(code: &str) -> &'static str {
         }
         "DEVICE_HEALTH" | "DEVICE_WEAR" => {
             "`ceph device get-health-metrics DEVICE` has the details. Replace the disk: `loligo deploy osd replace \
-             ID HOST:DISK`."
+             ID HOST:DISK`. Behind a RAID controller, first find the volume that lies on the disk with that \
+             serial number."
         }
         "DEVICE_UNWATCHED" => {
             "Nobody would be told if this disk began to fail. Check `loligo-smart.timer` and smartmontools on its \
-             host. Behind a RAID controller, watch it with the maker's tool, and mute this check."
+             host. If smartctl cannot reach it, watch it with its controller's tool, and mute this check."
         }
         "CLOUD_DOWN" => {
             "Guests run on, but nothing can be changed. Start the cloud's nodes: more than half must be up. If it \

@@ -1,13 +1,15 @@
 //! Runs `smartctl` for the disks of this host's OSDs, which may not do that themselves.
 
-use super::setup;
-use super::system::{self, entries, put, say};
+use super::raid::Controller;
+use super::system::{entries, put, say};
+use super::{setup, smartctl};
 use crate::wire::Level;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use disk::Drive;
 use serde_json::{Value, json};
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
-use std::process::Stdio;
+use steward_core::devices;
 
 /// A disk without an id is a virtual one, or is unknown to udev.
 fn drives(osds: &Path) -> Vec<Drive> {
@@ -27,21 +29,33 @@ pub fn equip_host() {
     }
 }
 
-fn smartctl(drive: &Drive) -> anyhow::Result<Value> {
-    // Its exit code has a bit for each kind of finding, and a dying disk may never answer.
-    let output = system::output(
-        &["timeout", "60", "smartctl", "-x", "--json=c", &format!("/dev/{}", drive.name)],
-        Stdio::null(),
-    )?;
-    serde_json::from_str(&String::from_utf8_lossy(&output.stdout)).ok().with_context(|| {
-        let message = String::from_utf8_lossy(&output.stderr);
-        format!("smartctl gives no report ({}) {}", output.status, message.trim())
-    })
+/// The reports of the controllers' disks, which are read once for all volumes.
+type Controllers = BTreeMap<Controller, Vec<Value>>;
+
+/// A volume's report has those of all its controller's disks, since only the maker's tool knows which ones
+/// it lies on. The disks with the serial numbers `direct` have reports of their own.
+fn through_controller(
+    drive: &Drive,
+    report: Value,
+    direct: &[Value],
+    controllers: &mut Controllers,
+) -> anyhow::Result<Value> {
+    let Some(controller) = Controller::of_volume(&drive.name, &report) else { return Ok(report) };
+    let disks = match controllers.entry(controller) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(new) => new.insert(controller.disks(&node(drive))?),
+    };
+
+    let hidden = disks.iter().filter(|disk| !direct.contains(&disk["serial_number"]));
+    Ok(devices::volume_report(hidden.cloned().collect()))
+}
+
+fn node(drive: &Drive) -> String {
+    format!("/dev/{}", drive.name)
 }
 
 /// Leaves the disk's report for its OSD. A failure is left there too, so that the steward warns of it.
-fn report(drive: &Drive) -> anyhow::Result<()> {
-    let result = smartctl(drive);
+fn leave(drive: &Drive, result: anyhow::Result<Value>) -> anyhow::Result<()> {
     let report = match &result {
         Ok(report) => report.clone(),
         Err(e) => json!({"error": format!("{e:#}")}),
@@ -59,10 +73,20 @@ fn report(drive: &Drive) -> anyhow::Result<()> {
 
 /// One disk's failure keeps no other from its report.
 pub fn collect(osds: &Path) -> anyhow::Result<()> {
-    let failures = drives(osds)
-        .into_iter()
-        .filter_map(|drive| Some(format!("{}: {:#}", drive.name, report(&drive).err()?)));
-    let failures: Vec<String> = failures.collect();
+    let drives = drives(osds);
+    let results = Vec::from_iter(drives.iter().map(|drive| smartctl::report(&[&node(drive)])));
+    let serials = results.iter().flatten().filter_map(|report| report.get("serial_number"));
+    let direct = Vec::from_iter(serials.cloned());
+
+    let mut controllers = Controllers::new();
+    let mut failures = Vec::new();
+    for (drive, result) in drives.iter().zip(results) {
+        let result = result.and_then(|report| through_controller(drive, report, &direct, &mut controllers));
+        if let Err(e) = leave(drive, result) {
+            failures.push(format!("{}: {e:#}", drive.name));
+        }
+    }
+
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
