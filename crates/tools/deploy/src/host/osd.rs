@@ -75,6 +75,10 @@ pub fn prestart(id: u32) -> anyhow::Result<()> {
             "{part}, the index of osd.{id}, is missing: see `ceph-deploy osd replace-db`"
         )),
         Some(part) => Err(anyhow::anyhow!("{part} of osd.{id} is missing")),
+        // An OSD that failed at once would use up its unit's starts within a minute.
+        None if !is_lasting_name(&record.home) && !exists(&format!("{}/fsid", record.home)) => {
+            Err(anyhow::anyhow!("{} lacks the files of osd.{id}: is its file system mounted?", record.home))
+        }
         None => Ok(()),
     })?;
 

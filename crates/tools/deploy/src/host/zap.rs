@@ -90,12 +90,16 @@ fn check_no_last_copy(paths: &[PathInfo]) -> anyhow::Result<()> {
         return Ok(());
     }
 
-    let answer = login()?.and_then(|ceph| Some((ceph.osd_uuids().ok()?, ceph)));
-    let Some((osds, ceph)) = answer else {
-        let Some(path) = paths.iter().find(|path| path.has_osd_marks && path.owners.is_empty()) else {
+    let login = login()?;
+    let has_key = login.is_some();
+    let Some((osds, ceph)) = login.and_then(|ceph| Some((ceph.osd_uuids().ok()?, ceph))) else {
+        // Only the map could tell an OSD's file system on a partition or a multipath device from any other.
+        let may_hold_osd = |path: &PathInfo| path.has_osd_marks || (has_key && !path.uuids.is_empty());
+        let Some(path) = paths.iter().find(|path| may_hold_osd(path) && path.owners.is_empty()) else {
             return Ok(());
         };
-        let why = format!("{} holds an OSD, and no monitor tells this host whether it is needed", path.path);
+        let why =
+            format!("{} may hold an OSD, and no monitor tells this host whether it is needed", path.path);
         let remedy = format!("from the working folder: ceph-deploy disk zap {}:{}", Failure::HOST, path.path);
         return Err(Failure::last_copy(why, &remedy).into());
     };
