@@ -1,4 +1,4 @@
-"""The package keeps its units beside stock's ceph-mon, whether that ships them in /lib (Debian 12) or /usr/lib (13)."""
+"""The package beside Debian's: its units in place of stock's, their order at a shutdown, and what apt keeps for it."""
 
 import re
 import tempfile
@@ -24,9 +24,9 @@ mkdir -p root/var/lib/dpkg/info root/var/lib/dpkg/updates
 rm -f root/usr/lib/systemd/system/ceph*"""
 
 
-def make_package(tree, name, version, path):
+def make_package(tree, name, version, path, more=""):
     """Builds TREE.deb, which has one file."""
-    control = f"Package: {name}\nVersion: {version}\nArchitecture: all\nMaintainer: none\nDescription: one file\n"
+    control = f"Package: {name}\nVersion: {version}\nArchitecture: all\nMaintainer: none\nDescription: one file\n{more}"
     for file, text in [(tree / path, f"stock {version}"), (tree / "DEBIAN/control", control)]:
         file.parent.mkdir(parents=True)
         file.write_text(text)
@@ -67,6 +67,7 @@ def host(packages, request):
 
 @pytest.mark.parametrize("order, stock", [("ours 12", 12), ("ours 13", 13), ("13 ours", 13), ("12 ours 13 ours", 13)])
 def test_our_unit_stands_in_for_stocks_until_our_removal(host, order, stock):
+    """Stock's ceph-mon ships it in /lib (Debian 12) or /usr/lib (13)."""
     unit = host / "usr/lib" / UNIT
 
     for package in order.split():
@@ -77,3 +78,37 @@ def test_our_unit_stands_in_for_stocks_until_our_removal(host, order, stock):
     dpkg(host, "--remove", "loligo")
     assert unit.read_text() == f"stock {stock}"
     assert run("chroot", host, "dpkg-divert", "--list") == ""
+
+
+def test_autoremove_keeps_what_our_daemons_need_after_the_packages_that_brought_it_are_gone(host, packages):
+    needed = ["lvm2", "multipath-tools", "libvirt-daemon-system", "qemu-block-extra", "nfs-ganesha-ceph", "smartmontools"]
+    depends = re.sub(r" \(.*?\)| \| \S+", "", run("dpkg-deb --field", packages / "ours.deb", "Depends").strip())
+    make_package(packages / "base-system", "base-system", 1, "opt/base", f"Provides: {depends}, libc6 (= 9)\n")
+    for name in [*needed, "gdisk"]:
+        make_package(packages / name, name, 1, f"opt/{name}")
+    dpkg(host, "--install", *(f"/tmp/{name}.deb" for name in ["base-system", "ours", *needed, "gdisk"]))
+
+    # Container images change apt's defaults.
+    run("rm -r", host / "etc/apt")
+    (host / "var/lib/apt").mkdir()
+    run("chroot", host, "apt-mark", "auto", *needed, "gdisk")
+    assert re.findall(r"(?m)^Remv (\S+)", run("chroot", host, "apt-get", "--simulate", "autoremove")) == ["gdisk"]
+
+
+def words_of(packages, unit, key):
+    if not (packages / "unpacked").exists():
+        run("dpkg-deb --extract", packages / "ours.deb", packages / "unpacked")
+    text = (packages / "unpacked/usr/lib/systemd/system" / unit).read_text()
+    return " ".join(re.findall(f"(?m)^{key}=(.*)", text)).split()
+
+
+def test_a_plain_shutdown_stops_the_agent_before_the_guests_and_the_gateways_after_their_clients(packages):
+    assert "libvirt-guests.service" in words_of(packages, "loligo-agent.service", "After")
+    for unit in "loligo-iscsi.service", "loligo-nfs.service":
+        assert {"libvirt-guests.service", "remote-fs-pre.target"} <= set(words_of(packages, unit, "Before"))
+        assert "remote-fs-pre.target" in words_of(packages, unit, "Wants")
+
+
+@pytest.mark.parametrize("unit", ["loligo-s3.service", "loligo-cloud.service", "loligo-steward@.service"])
+def test_each_daemon_that_reaches_out_gets_the_proxy(packages, unit):
+    assert "-/var/lib/loligo/proxy.env" in words_of(packages, unit, "EnvironmentFile")
