@@ -4,6 +4,7 @@ import re
 import shutil
 import socket
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness.built import GUEST_KERNEL, LOLIGO
@@ -32,7 +33,7 @@ ip route add 127.0.0.1 via 192.0.2.1
 
 exec </dev/ttyS1 >/dev/ttyS1 2>&1
 stty raw -echo
-export CEPH_ARGS="--id $user"
+export PATH=/sbin:/bin CEPH_ARGS="--id $user"
 rbd() {{ /program/loligo rbd "$@"; }}
 echo status=0
 while read -r line; do
@@ -51,15 +52,15 @@ class Guest:
         self.background = Background(cluster.dir / "log")
         [self.version] = [modules.name for modules in (GUEST_KERNEL / "lib/modules").iterdir()]
 
-    def boot(self, user: str, module: str) -> None:
-        """The guest has the key of `client.USER`, and can load this module."""
+    def boot(self, user: str, module: str, programs: Sequence[str] = ()) -> None:
+        """The guest has the key of `client.USER`, can load this module, and has these programs of this machine."""
         run("ip tuntap add", TAP, "mode", "tap")
         run("ip address add 192.0.2.1/24 dev", TAP)
         run("ip link set up dev", TAP)
         Path(f"/proc/sys/net/ipv4/conf/{TAP}/route_localnet").write_text("1")
 
         machine = f"""qemu-system-x86_64 -accel tcg -cpu max -m 384 -nodefaults -display none -no-reboot
-            -serial stdio -serial unix:{self.folder}/shell -initrd {self._make_initrd(user, module)}
+            -serial stdio -serial unix:{self.folder}/shell -initrd {self._make_initrd(user, module, programs)}
             -drive file={self._make_disk()},format=raw,if=virtio,readonly=on
             -nic tap,ifname={TAP},script=no,downscript=no,model=virtio-net-pci"""
         kernel = ["-kernel", GUEST_KERNEL / f"boot/vmlinuz-{self.version}", "-append", f"{KERNEL_FLAGS} user={user}"]
@@ -101,7 +102,7 @@ class Guest:
 
         return int(end[1]), printed[: end.start()].decode(errors="replace")
 
-    def _make_initrd(self, user: str, module: str) -> Path:
+    def _make_initrd(self, user: str, module: str, programs: Sequence[str]) -> Path:
         root = self.folder / "root"
         modules = root / "lib/modules" / self.version
         for folder in "bin", "dev", "etc/ceph", "program", "proc", "sbin", "sys", "tmp", modules:
@@ -112,6 +113,10 @@ class Guest:
         (root / "init").write_text(INIT)
         (root / "init").chmod(0o755)
         run("cp -L --parents -t", root, *re.findall(r"/\S+", run("ldd", LOLIGO)))
+        for program in programs:
+            path = run("which", program).strip()
+            shutil.copy(path, root / "sbin")
+            run("cp -L --parents -t", root, *re.findall(r"/\S+", run("ldd", path)))
 
         modprobe = f"modprobe -C /dev/null -S {self.version} --show-depends -a {BOOT_MODULES} {CIPHERS} {module}"
         for file in re.findall(r"(?m)^insmod (\S+)", run(modprobe, "-d", GUEST_KERNEL)):

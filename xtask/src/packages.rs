@@ -122,6 +122,7 @@ const INTEGRATION: &[&str] = &[
     "curl",
     "ldap-utils",
     "libnfs-utils",
+    "lvm2",
     "nfs-ganesha",
     "nfs-ganesha-ceph",
     "oathtool",
@@ -134,6 +135,7 @@ const INTEGRATION: &[&str] = &[
     "python3-requests",
     "restic",
     "slapd",
+    "udev",
     "uidmap",
     "xz-utils",
 ];

@@ -24,6 +24,8 @@ ceph config set osd.1 osd_max_scrubs 2
 ceph config set mgr mon_target_pg_per_osd 150
 ceph tell osd.0 config set osd_heartbeat_grace 33 >/dev/null
 on h2 sh -c 'printf "[mon]\nmon_max_pg_per_osd = 400\n" >>/etc/ceph/ceph.conf'
+# h1 has Proxmox's layout.
+on h1 sh -c 'mkdir /etc/pve && mv /etc/ceph/ceph.conf /etc/pve && ln -s /etc/pve/ceph.conf /etc/ceph'
 wait_until $((60 * PATIENCE)) "the OSD does not get its option" is_in_force osd.1 osd_max_scrubs 2
 wait_until $((60 * PATIENCE)) "the manager does not get its option" is_in_force mgr.h3 mon_target_pg_per_osd 150
 
@@ -36,6 +38,8 @@ names 'mon_max_pg_per_osd: It is 250 in mon.h2, and will be 400'
 names 'osd_scrub_auto_repair from false to true'
 names 'loligo ignores them: .*paxos_propose_interval'
 names 'managers: They stop for good, and with them the modules .*telemetry'
+names "host h1: Its ceph.conf is Proxmox's"
+omits "host h2: Its ceph.conf is Proxmox's"
 for option in osd_max_backfills osd_scrub_begin_hour osd_memory_target mon_host keyring 'could not be compared'; do
   omits "$option"
 done

@@ -61,6 +61,7 @@ say "the cluster is loligo, and has all that it had"
 same "$(status_of next_command)" None
 same "$(ceph versions | json '*d["overall"]')" "$(ceph -v)"
 same "$(ceph osd dump -f json | json 'd["require_osd_release"], len(d["osds"])')" "tentacle 3"
+same "$(ceph balancer status -f json | json 'd["active"]')" True "the balancer, which Ceph runs by default"
 expect_unchanged "$T/settings" settings
 fio_once vms/guest 2 --verify_only
 

@@ -136,3 +136,15 @@ fn the_operators_blocks_are_merged_into_ours() {
         assert!(check_user_conf(bad).unwrap_err().1.contains(why), "{why}");
     }
 }
+
+/// Its unit does not give it CAP_SYS_RESOURCE, without which Ganesha 6 ends by default.
+#[test]
+fn ganesha_may_start_although_it_cannot_become_an_io_flusher() {
+    let server = Server { cluster: "c", address: "192.0.2.1:2049".parse().unwrap(), ceph_conf: "/c" };
+    let blocks = parse(&server.text("NFS_CORE_PARAM { RPC_Max_Connections = 64; }").unwrap()).unwrap();
+
+    let [core] = Vec::from_iter(blocks.iter().filter(|block| block.is("NFS_CORE_PARAM")))[..] else {
+        panic!()
+    };
+    assert_eq!(core.get("Allow_Set_Io_Flusher_Fail").unwrap()[0].as_str(), "true");
+}

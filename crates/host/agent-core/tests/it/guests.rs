@@ -4,9 +4,12 @@ use crate::evacuations::{runs_on, wait};
 use crate::migrations::{act, boot, copies, site, until};
 use crate::servers::{id_of, settle, status, volume_root};
 use crate::world::World;
+use agent_core::Agent;
 use http_core::Method::{Delete, Get, Post};
 use libvirt_core::State::{Off, Paused, Running};
+use libvirt_core::{Observed, Outcome, Report, VirtCommand};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 const SERVERS: &str = "/compute/v2.1/servers";
 const IMAGES: &str = "/image/v2/images";
@@ -124,6 +127,35 @@ fn saved_memory_is_restored_only_by_a_resume_and_only_the_cloud_lets_it_run() {
     crate::evacuations::mend(&mut w, 0);
     settle(&mut w, &id, "ACTIVE");
     assert!(was_restored(&w, &id));
+}
+
+/// The cloud would drop the key of the saved memory if the agent reported that the guest is there.
+#[test]
+fn a_new_agent_does_not_take_a_guest_that_libvirt_still_starts_for_a_resumed_one() {
+    const PAUSED_STARTING_UP: i32 = 11;
+
+    let (mut w, network) = site(3, 1);
+    let id = boot(&mut w, &network, "small");
+    perform(&mut w, &id, json!({"suspend": null}), "SUSPENDED");
+    act(&mut w, &id, "93", json!({"resume": null}));
+    until(&mut w, |w| w.hosts[0].desired.servers[0].power == host_state::Power::Paused);
+
+    let mut agent = Agent::new(crate::world::storage());
+    agent.set_desired(w.now, w.hosts[0].desired.clone());
+    let mut reports_after = |now, state, reason| {
+        agent.tick(now);
+        let mut commands = std::iter::from_fn(|| agent.poll_command());
+        let (ticket, _) = commands.find(|(_, command)| matches!(command, VirtCommand::Observe)).unwrap();
+
+        let domain = Observed { uuid: id.parse().unwrap(), name: String::new(), state, reason };
+        agent.report(now, Report::Done(ticket, Ok(Outcome::Domains(vec![domain]))));
+        Vec::from_iter(agent.poll_reports().iter().map(|report| (report.power, report.done)))
+    };
+
+    assert_eq!(reports_after(w.now, Paused, PAUSED_STARTING_UP), []);
+
+    // The start has failed, since its stream ended with the earlier agent.
+    assert_eq!(reports_after(w.now + Duration::from_secs(1), Off, 0), [(host_state::Power::Off, false)]);
 }
 
 #[test]

@@ -155,7 +155,7 @@ pub struct World {
     pub admin: String,
 }
 
-fn storage() -> Storage {
+pub fn storage() -> Storage {
     Storage {
         user: "cinder".into(),
         secret: SECRET,

@@ -7,6 +7,7 @@ mod iscsi;
 mod last_copies;
 mod osds;
 mod outlook;
+mod proxy;
 mod replicas;
 mod shutdown;
 mod volumes;
