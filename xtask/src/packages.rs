@@ -127,6 +127,7 @@ const INTEGRATION: &[&str] = &[
     "nfs-ganesha-ceph",
     "oathtool",
     "openssl",
+    "pebble",
     "prometheus-alertmanager",
     "python3-aiosmtpd",
     "python3-bcrypt",

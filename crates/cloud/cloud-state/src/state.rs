@@ -76,6 +76,10 @@ impl State {
         self.compute.tls.iter().next()
     }
 
+    pub fn acme_certificate(&self, service: &tls_core::acme::Service) -> Option<&tls_core::Checked> {
+        Some(&self.compute.acme_certificates.get(&service.to_string())?.certificate)
+    }
+
     /// The CAs that clients shall trust, if the cloud has TLS.
     pub fn tls_roots(&self) -> Option<tls_core::api::Roots> {
         Some(self.tls()?.roots(self.compute.other_cas.iter().next()))

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use tls::{Acceptor, INTERNAL_NAME, authority, client_files, pem};
+use tls_core::acme::Service;
 use tls_core::api::Roots;
-use tls_core::{Mode, is_server_name};
+use tls_core::{Identity, Mode, is_server_name};
 
 /// The log warns daily of an operator's certificate that has fewer seconds left.
 const WARN_BEFORE: i64 = 14 * 86_400;
@@ -17,6 +18,7 @@ const WARN_BEFORE: i64 = 14 * 86_400;
 struct Served {
     settings: TlsSettings,
     roots: Roots,
+    acme: Option<Identity>,
     names: BTreeSet<String>,
     since: i64,
 }
@@ -62,9 +64,11 @@ impl Certificates {
         self.acceptor.refuse_plain(settings.mode == Mode::Required);
 
         let names = self.names(cloud, settings);
+        let acme = cloud.state().acme_certificate(&Service::Cloud).map(|checked| &checked.identity);
         let is_current = |served: &Served| {
             let is_fresh = (now - served.since).abs() < authority::RENEW_AFTER;
-            is_fresh && served.settings == *settings && served.roots == roots && served.names == names
+            let has_settings = served.settings == *settings && served.acme.as_ref() == acme;
+            is_fresh && has_settings && served.roots == roots && served.names == names
         };
         if self.served.borrow().as_ref().is_some_and(is_current) {
             return Ok(());
@@ -72,8 +76,8 @@ impl Certificates {
 
         let list: Vec<String> = names.iter().cloned().collect();
         let operators = settings.certificate.as_ref();
-        self.acceptor
-            .serve(&authority::issue(&settings.cas.api, &list, now)?, operators.map(|c| &c.identity))?;
+        let own = authority::issue(&settings.cas.api, &list, now)?;
+        self.acceptor.serve_several(&own, &[operators.map(|c| &c.identity), acme])?;
         tracing::info!("TLS is {:?}; this member's certificate names {}", settings.mode, list.join(", "));
 
         if let Some(ending) = operators.filter(|c| c.validity.not_after - now < WARN_BEFORE) {
@@ -86,6 +90,7 @@ impl Certificates {
         self.served.replace(Some(Served {
             settings: settings.clone(),
             roots: roots.clone(),
+            acme: acme.cloned(),
             names,
             since: now,
         }));

@@ -20,11 +20,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tls::{Acceptor, authority, pem};
+use tls_core::Identity;
 use tokio::sync::{mpsc, watch};
+use tokio::time::error::Elapsed;
 use tokio::time::{Instant, interval_at, timeout};
 
 const THREADS_MAX: usize = 8;
 const USAGE_PERIOD: Duration = Duration::from_secs(30);
+/// Between two requests for the certificate from ACME.
+const ACME_PERIOD: Duration = Duration::from_secs(10);
 const SURVEY_PERIOD: Duration = Duration::from_secs(60);
 /// Requests that are under way at a stop get so long.
 const DRAIN: Duration = Duration::from_secs(10);
@@ -54,6 +58,8 @@ struct Worker {
     listener: Arc<TcpListener>,
     /// True to stop. Any other change asks to read the certificate again.
     signal: watch::Receiver<bool>,
+    /// The certificate from ACME that is served.
+    acme: Option<Identity>,
 }
 
 fn request(head: &Head, peer: &Peer) -> Request {
@@ -66,13 +72,28 @@ fn request(head: &Head, peer: &Peer) -> Request {
 }
 
 impl Worker {
-    /// Serves a fresh certificate of the gateways' CA, and the operator's for its names.
-    async fn renew(&self, session: &Session, acceptor: &Acceptor) -> anyhow::Result<()> {
-        let Serve { listen, tls, plain, domain, certificate, .. } = &self.args;
-        if *plain || (listen.ip().is_loopback() && !tls && certificate.is_none()) {
+    fn has_tls(&self) -> bool {
+        let Serve { listen, tls, plain, certificate, .. } = &self.args;
+        !plain && (!listen.ip().is_loopback() || *tls || certificate.is_some())
+    }
+
+    /// The certificate from ACME. While the monitors do not tell, it is the one that is served.
+    async fn fetch_acme(&self, session: &Session) -> Option<Identity> {
+        session.acme_certificate().await.unwrap_or_else(|e| {
+            if !e.is::<Elapsed>() {
+                tracing::warn!("TLS: {e:#}");
+            }
+            self.acme.clone()
+        })
+    }
+
+    /// Serves a fresh certificate of the gateways' CA, and the operator's and that from ACME for their names.
+    async fn renew(&mut self, session: &Session, acceptor: &Acceptor) -> anyhow::Result<()> {
+        if !self.has_tls() {
             return Ok(());
         }
 
+        let Serve { listen, domain, certificate, .. } = &self.args;
         let wildcards =
             domain.iter().filter(|name| name.parse::<IpAddr>().is_err()).map(|name| format!("*.{name}"));
         let address =
@@ -94,7 +115,10 @@ impl Worker {
 
         let own = authority::issue(&session.ca().await?, &names, tls::now())?;
         let operators = certificate.as_ref().map(read).transpose();
-        acceptor.serve(&own, operators.as_ref().ok().and_then(Option::as_ref))?;
+        let acme = self.fetch_acme(session).await;
+        acceptor.serve_several(&own, &[operators.as_ref().ok().and_then(Option::as_ref), acme.as_ref()])?;
+
+        self.acme = acme;
         operators.map(drop)
     }
 
@@ -137,6 +161,8 @@ impl Worker {
         let every = |period| interval_at(Instant::now() + period, period);
         let mut usage = every(USAGE_PERIOD);
         let mut renewal = every(Duration::from_secs(authority::RENEW_AFTER.unsigned_abs()));
+        let mut acme_poll = every(ACME_PERIOD);
+        let has_tls = self.has_tls();
         while !*self.signal.borrow_and_update() {
             tokio::select! {
                 _ = usage.tick() => {
@@ -144,6 +170,11 @@ impl Worker {
                     let gateway = gateway.clone();
                     tokio::task::spawn_local(async move { gateway.flush_usage().await });
                     continue;
+                }
+                _ = acme_poll.tick(), if has_tls => {
+                    if self.fetch_acme(&session).await == self.acme {
+                        continue;
+                    }
                 }
                 _ = renewal.tick() => {}
                 changed = self.signal.changed() => changed?,
@@ -261,8 +292,16 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
 
     let (tell, signal) = watch::channel(false);
     let (done, mut ends) = mpsc::unbounded_channel();
-    let worker =
-        Worker { cluster, args, settings, shared, webhook_metrics, listener: Arc::new(listener), signal };
+    let worker = Worker {
+        cluster,
+        args,
+        settings,
+        shared,
+        webhook_metrics,
+        listener: Arc::new(listener),
+        signal,
+        acme: None,
+    };
     (0..running).try_for_each(|at| worker.clone().spawn(at == 0, done.clone()))?;
 
     // A thread that still waits for the cluster does not hear of a stop.

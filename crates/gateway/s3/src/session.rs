@@ -15,13 +15,17 @@ use s3_store::registry::{Update, key};
 use s3_store::{LocalFuture, Store, Tuning};
 use serde_json::{Value, json};
 use std::rc::Rc;
+use std::time::Duration;
 use tls_core::Identity;
+use tls_core::acme::S3_CONFIG_KEY;
 
 /// The pool with the registry and the indexes, unless another is named.
 pub const DEFAULT_POOL: &str = "s3";
 pub(crate) const KEY_PREFIX: &str = "s3/";
 pub(crate) const CA_SECRET: &str = "ca";
 pub(crate) const KEY_BYTES: usize = 32;
+/// A gateway serves on without the monitors, and its stop shall not wait for them.
+const ACME_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The output of a command of the monitors that must succeed.
 pub(crate) async fn command(rados: &Local, command: Value, input: &str) -> anyhow::Result<String> {
@@ -128,6 +132,22 @@ impl Session {
         let ca = self.secret(CA_SECRET).await?.context("the gateways have no CA")?;
         let text = |name: &str| ca[name].as_str().unwrap_or_default().to_owned();
         Ok(Identity { chain: text("chain"), key: text("key") })
+    }
+
+    /// The certificate that the steward has got for the gateways by ACME.
+    pub(crate) async fn acme_certificate(&self) -> anyhow::Result<Option<Identity>> {
+        let get = json!({"prefix": "config-key get", "key": S3_CONFIG_KEY}).to_string();
+        let answer = monitors::command(&self.rados, &get, Vec::new().into());
+        let answer =
+            tokio::time::timeout(ACME_TIMEOUT, answer).await.context("the monitors do not answer")?;
+        if answer.code == Errno::ENOENT.negated() {
+            return Ok(None);
+        }
+
+        ensure!(answer.code == 0, "the monitors refuse `config-key get {S3_CONFIG_KEY}`: {}", answer.text);
+        // serde's text could quote the key.
+        let identity = serde_json::from_slice(&answer.output);
+        identity.map(Some).map_err(|_| anyhow!("the config-key {S3_CONFIG_KEY} is damaged"))
     }
 
     pub(crate) async fn configure(

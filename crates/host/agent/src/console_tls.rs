@@ -1,5 +1,5 @@
 //! [`ConsoleTls`]: keeps the certificate of the consoles' listener up to date. It is the operator's, or one
-//! from the cloud once that has TLS.
+//! from the cloud once that has TLS. The cloud may also have one from ACME for this host.
 
 use crate::cloud::Cloud;
 use crate::cloud_sync::{self, PendingReport};
@@ -8,12 +8,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tls::{Acceptor, authority, pem};
-use tls_core::Identity;
+use tls_core::{Checked, Identity};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// Between two checks of the operator's files.
 const RELOAD: Duration = Duration::from_secs(2);
+/// Between two requests for the certificate from ACME.
+const ACME_POLL: Duration = Duration::from_secs(30);
 
 /// `--console-cert` and `--console-key`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,13 +33,17 @@ pub struct ConsoleTls {
     files: Files,
     /// The operator's files as they are served.
     served: Option<Identity>,
+    /// The certificate of the cloud's CA that is served, and since when.
+    own: Option<(Identity, i64)>,
+    acme: Option<Checked>,
 }
 
 impl ConsoleTls {
     /// Fails if the operator's certificate cannot be served.
     pub fn new(at: SocketAddr, files: Files, cloud: &Cloud) -> anyhow::Result<ConsoleTls> {
         let url = format!("http://{at}");
-        let mut this = ConsoleTls { acceptor: Acceptor::default(), url, at, files, served: None };
+        let mut this =
+            ConsoleTls { acceptor: Acceptor::default(), url, at, files, served: None, own: None, acme: None };
         if cloud.trust().ca().borrow().is_some() {
             this.require_tls(&at.ip().to_string());
         }
@@ -68,6 +74,42 @@ impl ConsoleTls {
         Ok(())
     }
 
+    async fn fetch_acme(cloud: &Cloud) -> anyhow::Result<Option<Checked>> {
+        let body = cloud.get("/console-certificate?source=acme").await?;
+        Ok(serde_json::from_slice(&body.unwrap_or_default())?)
+    }
+
+    /// Serves the certificate of the cloud's CA at the address, and that from ACME at its name.
+    async fn follow_cloud(&mut self, cloud: &Cloud) -> anyhow::Result<()> {
+        // A cloud of release 0.5 refuses the request.
+        let acme = ConsoleTls::fetch_acme(cloud).await.unwrap_or_else(|e| {
+            tracing::debug!("the consoles' certificate from ACME stays as it is: {e:#}");
+            self.acme.clone()
+        });
+
+        let now = tls::now();
+        let (own, since) =
+            match self.own.clone().filter(|(_, since)| (now - since).abs() < authority::RENEW_AFTER) {
+                Some(_) if acme == self.acme => return Ok(()),
+                Some(fresh) => fresh,
+                None => {
+                    let body = cloud.get(&format!("/console-certificate?address={}", self.at.ip())).await;
+                    let body = body.context("the consoles got no certificate")?.unwrap_or_default();
+                    (serde_json::from_slice(&body)?, now)
+                }
+            };
+        self.acceptor.serve(&own, acme.as_ref().map(|checked| &checked.identity))?;
+
+        let host = match &acme {
+            Some(checked) => host_name(&checked.validity.names, self.at, &runtime::short_host()),
+            None => self.at.ip().to_string(),
+        };
+        self.require_tls(&host);
+        self.own = Some((own, since));
+        self.acme = acme;
+        Ok(())
+    }
+
     /// Renews for ever. After a failure the old certificate goes on serving.
     pub async fn renew(mut self, cloud: Cloud, pending: watch::Sender<PendingReport>) {
         let mut announced = self.url.clone();
@@ -78,11 +120,8 @@ impl ConsoleTls {
                 RELOAD
             } else {
                 ca.wait_for(Option::is_some).await?;
-                let body = cloud.get(&format!("/console-certificate?address={}", self.at.ip())).await;
-                let body = body.context("the consoles got no certificate")?.unwrap_or_default();
-                self.acceptor.serve(&serde_json::from_slice(&body)?, None)?;
-                self.require_tls(&self.at.ip().to_string());
-                Duration::from_secs(authority::RENEW_AFTER.unsigned_abs())
+                self.follow_cloud(&cloud).await?;
+                ACME_POLL
             };
 
             if announced != self.url {
@@ -91,7 +130,9 @@ impl ConsoleTls {
             }
 
             // The consoles' CA is replaced together with the API's.
-            drop(timeout(pause, ca.changed()).await);
+            if timeout(pause, ca.changed()).await.is_ok() {
+                self.own = None;
+            }
             Ok(())
         })
         .await;

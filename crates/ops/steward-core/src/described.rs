@@ -2,6 +2,7 @@
 //!
 //! They hold no secret. A field `X_file` names a file of the working folder, whose text is the field `X`.
 
+use crate::acme::{Acme, Challenge};
 use crate::verification::Unverified;
 use crate::{
     ClusterName, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, Schedule, StoreSettings, Target,
@@ -13,13 +14,17 @@ use std::collections::BTreeMap;
 
 /// Its value lists the keys that the last file has set.
 const OWNED: &str = crate::keys::DEPLOYED;
-const FROM_FILES: [&str; 6] = ["password", "token", "webhook", "secret_key", "key", "ca"];
-const ONLY_FROM_FILES: [&str; 4] = ["password", "token", "secret_key", "key"];
+const FROM_FILES: [&str; 7] = ["password", "token", "webhook", "secret_key", "key", "eab_key", "ca"];
+const ONLY_FROM_FILES: [&str; 5] = ["password", "token", "secret_key", "key", "eab_key"];
+/// A key of `[acme]`. Its file goes to the stewards' hosts, and not to the monitors.
+const DNS_HOOK_FILE: &str = "dns_hook_file";
 /// The schedule that each cluster has, unless the file has one of this name.
 const DEFAULT_SCHEDULE: &str = "records";
 
-/// Entries by their names, as the file has them.
-pub type Table = BTreeMap<String, Map<String, Value>>;
+/// One entry, as the file has it.
+pub type Fields = Map<String, Value>;
+/// Entries by their names.
+pub type Table = BTreeMap<String, Fields>;
 type Read<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The tables, by their names in the file.
@@ -32,6 +37,27 @@ pub struct Described {
     pub damping: Option<Damping>,
     /// The cluster's.
     pub name: Option<String>,
+    pub acme: Option<Fields>,
+}
+
+fn file_name<'a>(key: &str, value: &'a Value) -> Result<&'a str, String> {
+    let is_plain = |file: &&str| !file.is_empty() && !file.starts_with('.') && !file.contains('/');
+    value.as_str().filter(is_plain).ok_or(format!("{key} must name a file of this folder"))
+}
+
+fn resolve_acme(fields: &Fields, read: Read<'_>) -> Result<Acme, String> {
+    let mut fields = fields.clone();
+    let hook = fields.shift_remove(DNS_HOOK_FILE);
+    if let Some(hook) = &hook {
+        file_name(DNS_HOOK_FILE, hook)?;
+        fields.entry("challenge").or_insert(json!(Challenge::Dns));
+    }
+
+    let acme: Acme = resolve(&fields, read)?;
+    if hook.is_some() != (acme.challenge == Challenge::Dns) {
+        return Err(format!("challenge = \"dns\" and {DNS_HOOK_FILE} need each other"));
+    }
+    acme.check().map(|()| acme)
 }
 
 fn resolve<T: Entry>(fields: &Map<String, Value>, read: Read<'_>) -> Result<T, String> {
@@ -45,9 +71,7 @@ fn resolve<T: Entry>(fields: &Map<String, Value>, read: Read<'_>) -> Result<T, S
         }
 
         let Some(file) = file else { continue };
-        let is_plain = |file: &&str| !file.is_empty() && !file.starts_with('.') && !file.contains('/');
-        let file =
-            file.as_str().filter(is_plain).ok_or(format!("{name}_file must name a file of this folder"))?;
+        let file = file_name(&format!("{name}_file"), &file)?;
         let text = read(file).ok_or(format!("{file} is missing"))?;
         fields.insert(name.into(), text.trim_start_matches('\u{feff}').trim().into());
     }
@@ -103,10 +127,37 @@ impl Described {
         Described::named(&self.stores, "key")
     }
 
+    fn acme_file(&self, key: &str) -> Option<&str> {
+        self.acme.as_ref()?.get(key)?.as_str()
+    }
+
+    /// The file with the hook for DNS challenges.
+    pub fn dns_hook_file(&self) -> Option<&str> {
+        self.acme_file(DNS_HOOK_FILE)
+    }
+
+    /// A text that passes the checks in place of a file's.
+    fn stand_in(&self, file: &str) -> String {
+        if Some(file) == self.acme_file("eab_key_file") {
+            "AAAA".into()
+        } else if Some(file) == self.acme_file("ca_file") {
+            "BEGIN CERTIFICATE".into()
+        } else {
+            "https://localhost".into()
+        }
+    }
+
+    /// The table `[acme]` without the texts of its files, if it is valid.
+    pub fn acme_without_secrets(&self) -> Option<Acme> {
+        resolve_acme(self.acme.as_ref()?, &|file| Some(self.stand_in(file))).ok()
+    }
+
     /// All files that it names.
     pub fn files(&self) -> Vec<String> {
         let of = |table| FROM_FILES.into_iter().flat_map(move |field| Described::named(table, field));
-        of(&self.notify).chain(of(&self.stores)).collect()
+        let of_acme =
+            ["ca_file", "eab_key_file", DNS_HOOK_FILE].into_iter().filter_map(|key| self.acme_file(key));
+        of(&self.notify).chain(of(&self.stores)).chain(of_acme.map(str::to_owned)).collect()
     }
 
     /// Its entries as the monitors keep them. `read` gives a file's text.
@@ -141,6 +192,10 @@ impl Described {
         // A host's name may be no name of ours, and is only shown.
         all.extend(self.gateways.iter().map(|(name, entry)| (Gateway::key(name), json!(entry).to_string())));
         self.damping.iter().try_for_each(|damping| add(&mut all, Damping::NAME, Ok(*damping)))?;
+        if let Some(fields) = &self.acme {
+            let acme = resolve_acme(fields, read).map_err(|why| format!("[acme]: {why}"))?;
+            all.insert(Acme::key(Acme::NAME), json!(acme).to_string());
+        }
         if let Some(name) = self.name.clone() {
             check_name(&name).map_err(|why| format!("name: {why}"))?;
             add(&mut all, ClusterName::NAME, Ok(ClusterName { name }))?;
@@ -154,7 +209,7 @@ impl Described {
             let url = store.get("url").and_then(Value::as_str).unwrap_or_default();
             crate::check_package_folder(url).map_err(|why| format!("[stores.{name}]: {why}"))?;
         }
-        self.entries(&|_| Some("https://localhost".into())).map(drop)
+        self.entries(&|file| Some(self.stand_in(file))).map(drop)
     }
 
     /// True if the last file has set this key, so that its next `apply` undoes a change of it.

@@ -7,9 +7,11 @@
 
 #![forbid(unsafe_code)]
 
+pub mod acme;
 pub mod advice;
 pub mod alerts;
 pub mod catalog;
+pub mod certificates;
 mod described;
 pub mod devices;
 pub mod differences;
@@ -39,7 +41,7 @@ pub mod text;
 pub mod verification;
 pub mod webhook;
 
-pub use described::{Described, Table};
+pub use described::{Described, Fields, Table};
 pub use lease::{Election, Lease};
 pub use origin::Origin;
 pub use rate::Rate;

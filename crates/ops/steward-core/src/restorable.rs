@@ -1,5 +1,6 @@
 //! Which of a former cluster's settings and users a restore brings to a new one.
 
+use crate::acme::Acme;
 use crate::fs_schedules::FsPath;
 use crate::requests::{REPLY_PREFIX, REQUEST_PREFIX};
 use crate::verification::{Unverified, Verification};
@@ -17,7 +18,7 @@ pub enum Validity {
     Now,
 }
 
-const TABLES: [(&str, Validity); 10] = [
+const TABLES: [(&str, Validity); 11] = [
     (Target::TABLE, Validity::Anywhere),
     (StoreSettings::TABLE, Validity::Anywhere),
     (Schedule::TABLE, Validity::Anywhere),
@@ -25,6 +26,7 @@ const TABLES: [(&str, Validity); 10] = [
     (FsPath::TABLE, Validity::Anywhere),
     (ClusterName::TABLE, Validity::Anywhere),
     (Unverified::TABLE, Validity::Anywhere),
+    (Acme::TABLE, Validity::ThisCluster),
     (Gateway::TABLE, Validity::ThisCluster),
     (CloudLink::TABLE, Validity::ThisCluster),
     (Verification::TABLE, Validity::ThisCluster),

@@ -1,5 +1,6 @@
 //! [`Settings`]: what the operator wants of the steward. Each entry is one key of the monitors' store.
 
+use crate::acme::Acme;
 use crate::fs_schedules::FsPath;
 use crate::verification::{Unverified, Verification};
 use crate::webhook::Format;
@@ -434,6 +435,7 @@ pub struct Settings {
     pub schedules: BTreeMap<String, Schedule>,
     pub gateways: BTreeMap<String, Gateway>,
     pub cloud: Option<CloudLink>,
+    pub acme: Option<Acme>,
     pub damping: Damping,
     /// The cluster's, if the operator has given it one.
     pub name: Option<String>,
@@ -482,6 +484,7 @@ impl Settings {
             schedules,
             gateways: table(keys, &mut refused),
             cloud: table(keys, &mut refused).remove(CloudLink::NAME),
+            acme: table(keys, &mut refused).remove(Acme::NAME),
             damping: table(keys, &mut refused).remove(Damping::NAME).unwrap_or_default(),
             name: table::<ClusterName>(keys, &mut refused).remove(ClusterName::NAME).map(|entry| entry.name),
             unverified: table(keys, &mut refused),

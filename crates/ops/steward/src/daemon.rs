@@ -1,5 +1,6 @@
 //! The steward's loop. Each round reads the keys; the leader then decides, stores, and only then acts.
 
+use crate::acme::{self, AcmeHost, AcmeLeader};
 use crate::api::BackupApi;
 use crate::cloud::{items, text};
 use crate::cluster::{Changes, Cluster, ClusterArgs, read, to_json};
@@ -64,6 +65,8 @@ pub struct Args {
     /// The time between two rounds; another steward takes over after eight
     #[arg(long, default_value = "5s")]
     interval: schedule::Span,
+    #[command(flatten)]
+    acme: acme::HostArgs,
     /// Log into this file, and reopen it at SIGHUP [default: stderr]
     #[arg(long, value_name = "FILE")]
     log_file: Option<String>,
@@ -95,6 +98,7 @@ struct Leadership {
     requests: Requests,
     api: BackupApi,
     sweeper: Sweeper,
+    acme: AcmeLeader,
     renewed: Duration,
 }
 
@@ -106,6 +110,7 @@ struct Steward {
     leadership: Option<Leadership>,
     quorum: QuorumWatch,
     settings_copy: SettingsCopy,
+    acme: AcmeHost,
     next_heartbeat: Duration,
 }
 
@@ -124,6 +129,7 @@ impl Leadership {
                 .filter(|check| check.code == EXPORT_FAILED)
                 .cloned()
                 .collect(),
+            acme: AcmeLeader::resume(&state.checks),
             mirrors: MirrorWatch::resume(&state.checks),
             disk_services: DiskServiceWatch::resume(&state.checks),
             standbys: StandbyWatch::resume(&state.checks, stored),
@@ -315,6 +321,7 @@ impl Steward {
         leader.probe(settings).await;
         leader.end_scrape().await;
         leader.end_export_check().await;
+        leader.acme.collect().await;
         if System::mono() >= leader.next_daemon_look {
             leader.next_daemon_look = System::mono() + self.interval * DAEMON_LOOK;
             leader.begin_export_check(cluster);
@@ -347,6 +354,7 @@ impl Steward {
         let others: Vec<&str> = monitors.iter().copied().filter(|name| *name != self.args.id).collect();
         checks.extend(leader.standbys.observe(stored, &others, elapsed));
         checks.extend(leader.disk_services.checks.iter().cloned());
+        checks.extend(leader.acme.checks.iter().cloned());
         checks.extend(leader.failed_exports.iter().cloned());
         checks.extend(leader.notifier.checks(&settings.notify));
         checks.extend(settings_copy::check(stored, settings));
@@ -397,6 +405,13 @@ impl Steward {
         leader.notifier.dispatch(&leader.state.ledger, &settings.notify, &origin, self.interval * RETRY);
         let drills = leader.running_drills(settings);
         leader.sweeper.follow(settings, drills);
+        leader.acme.follow(acme::Round {
+            cluster: cluster.clone(),
+            settings: settings.clone(),
+            dir: self.args.dir.clone(),
+            interval: self.interval,
+            stewards: others.iter().copied().chain([self.args.id.as_str()]).map(str::to_owned).collect(),
+        });
         for (name, at) in begun {
             let run = Run { name: name.clone(), at, settings: settings.clone(), dir: self.args.dir.clone() };
             leader.jobs.insert(name, Running::start(self.cluster_args.clone(), run)?);
@@ -449,6 +464,10 @@ impl Steward {
             }
         }
 
+        if let Err(e) = self.acme.follow(cluster, &settings, &self.args.id, &self.args.acme).await {
+            tracing::warn!("ACME: {e:#}");
+        }
+
         let lease = read::<Lease>(stored, keys::LEASE);
         // Whoever has led meanwhile has changed the state.
         if lease.as_ref().is_none_or(|lease| lease.holder != self.args.id) {
@@ -497,6 +516,7 @@ async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()>
         leadership: None,
         quorum,
         settings_copy,
+        acme: AcmeHost::default(),
         next_heartbeat: Duration::ZERO,
     };
     let mut session = None;

@@ -1,9 +1,10 @@
 //! The steward: it watches the cluster, tells the operator, and runs schedules (`docs/design/steward.md`).
 //!
 //! Ring 4, around `steward-core`. One runs beside each monitor (`daemon`). This crate also has the commands
-//! `loligo notify`, `schedule`, `backup`, `steward` and `support-bundle`.
+//! `loligo notify`, `schedule`, `backup`, `acme`, `steward` and `support-bundle`.
 
 mod accounts;
+mod acme;
 mod api;
 pub mod bundle;
 mod check;
@@ -49,6 +50,8 @@ pub fn is_renewed_key(key: &str) -> bool {
     validity(key) == Some(Validity::Now)
         || key.starts_with(&Verification::key(""))
         || key == CloudLink::key(CloudLink::NAME)
+        || key.starts_with(steward_core::certificates::PREFIX)
+        || key == tls_core::acme::S3_CONFIG_KEY
 }
 
 /// The folder of a steward of the Debian package.

@@ -25,6 +25,7 @@ pub fn of(spec: &Spec) -> Vec<String> {
         doubts.extend(address.and_then(|ip| misplaced(spec, key, ip)));
     }
 
+    doubts.extend(crate::acme::doubt(spec));
     for (name, schedule) in spec.steward().schedules {
         for selector in schedule.select.iter().filter(|selector| lacks_id(selector)) {
             doubts.push(format!("[schedules.{name}]: {selector} selects by id, and this looks like a name"));

@@ -87,6 +87,9 @@ pub struct Host {
     /// An `apply` has given its daemons an HTTP proxy.
     #[serde(default)]
     pub has_proxy: bool,
+    /// Its steward has a hook for ACME's DNS challenges.
+    #[serde(default)]
+    pub has_dns_hook: bool,
     /// It takes the web page's jobs for its disks.
     #[serde(default)]
     pub serves_disks: bool,

@@ -3,6 +3,7 @@
 //! Ring 2. A [`Planner`] reads a [`World`] and writes a [`Plan`]. It plans only the steps that are missing,
 //! so a command that was cut off is simply run again. ssh, disks and systemd are in the crate `deploy`.
 
+pub mod acme;
 pub mod backends;
 pub mod conf;
 pub mod cpu;

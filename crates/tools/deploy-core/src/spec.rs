@@ -18,7 +18,7 @@ use host_state::cpu::BadCpuChoice;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
-use steward_core::{Damping, Described, Schedule, Table};
+use steward_core::{Damping, Described, Fields, Schedule, Table};
 
 /// The folder in which the package has loligo's librados and librbd.
 pub const CLIENT_LIB: &str = "/usr/lib/loligo";
@@ -174,6 +174,8 @@ pub struct Spec {
     /// The VLAN ids for projects' networks, by physical network, as in `office = [[100, 199]]`. Without this
     /// table the cloud's ranges stay as they are. See `docs/cloud/networks.md#vlan-networks`.
     pub vlan_ranges: Option<VlanRanges>,
+    /// Certificates from Let's Encrypt, or from another CA with ACME.
+    acme: Option<Fields>,
     /// Where alerts are sent.
     #[serde(default)]
     notify: Table,
@@ -210,7 +212,14 @@ impl Spec {
         let stores = self.stores.clone();
         let schedules = self.schedules.clone();
         let name = self.name.clone();
-        Described { name, notify, stores, schedules, damping: self.damping, gateways: BTreeMap::new() }
+
+        let mut acme = self.acme.clone();
+        if let Some(acme) = acme.as_mut().filter(|acme| acme.contains_key("console_domain")) {
+            let hosts = self.hosts.iter().filter(|(_, host)| host.runs_guests());
+            acme.entry("console_hosts").or_insert(hosts.map(|(name, _)| name.as_str()).collect());
+        }
+
+        Described { name, notify, stores, schedules, acme, damping: self.damping, gateways: BTreeMap::new() }
             .with_defaults()
     }
 
@@ -259,6 +268,7 @@ impl Spec {
         spec.check_addresses()?;
         spec.check_tunnel_addresses()?;
         spec.check_steward()?;
+        crate::acme::check(&spec)?;
 
         let is_plain = |n: &String| n.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
         let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);

@@ -181,6 +181,8 @@ pub enum Step {
     StopDashboard(String),
     /// Runs a steward beside the monitor of this name.
     StartSteward(String),
+    /// Gives this host's steward the file with the hook for ACME's DNS challenges, or takes it away.
+    SetDnsHook(Option<String>),
     /// Runs the mirror daemon beside this monitor, or stops it.
     SetMirror(String, bool),
     /// Makes the user by which this host takes the web page's jobs for its disks.
@@ -302,6 +304,7 @@ impl Step {
             Step::StartS3(..) => vec![files::S3.into()],
             Step::ServeDisks(host, true) => vec![files::disk_keyring(host)],
             Step::SetSignOn(Some(openid)) => openid.files(),
+            Step::SetDnsHook(Some(file)) => vec![file.clone()],
             Step::SetProxy(Some(proxy)) => Vec::from_iter(proxy.password_file.clone()),
             Step::JoinS3(_) => vec![files::OPENRC.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
@@ -413,6 +416,8 @@ impl fmt::Display for Step {
             Step::SetProxy(proxy) => {
                 write!(f, "{} the HTTP proxy", if proxy.is_some() { "set" } else { "remove" })
             }
+            Step::SetDnsHook(Some(file)) => write!(f, "install {file} as the DNS hook"),
+            Step::SetDnsHook(None) => write!(f, "remove the DNS hook"),
             Step::SetMirror(_, runs) => write!(f, "{} the mirror daemon", if *runs { "run" } else { "stop" }),
             Step::ConfigureSteward(_) => write!(f, "set targets, stores and schedules"),
             Step::FetchBackupKey { store, .. } => write!(f, "fetch the key of the store {store}"),

@@ -69,6 +69,9 @@ fn file_problems(spec: &Spec) -> Vec<String> {
 
     let read = |name: &str| Some(std::fs::read_to_string(name).unwrap_or_else(|_| FUTURE_KEY.into()));
     problems.extend(spec.steward().entries(&read).err());
+    if let Some(file) = spec.steward().dns_hook_file() {
+        problems.extend(deploy_core::acme::dns_hook(file, &texts[file]).err());
+    }
     problems.extend(spec.ldap.check_files(&texts).err());
     if let Some(openid) = &spec.openid {
         problems.extend(openid.section(&texts[&openid.client_secret_file], "ca").err());

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tls::{client_files, pem};
 use tls_core::Mode;
-use tls_core::api::{Status, Update};
+use tls_core::api::{AcmeStatus, Status, Update};
 
 /// Each member serves TLS within this time of the first.
 const SPREAD: Duration = Duration::from_secs(10);
@@ -74,7 +74,7 @@ async fn enable(openrc: &Path, mode: Mode, given: Vec<String>) -> anyhow::Result
         let mut names = given;
         names.extend(Some(login.server()?.0.to_owned()).filter(|host| !names.contains(host)));
         let mode = (status.mode == Mode::Off).then_some(Mode::Optional);
-        status = api.update_tls(&Update { mode, names: Some(names), certificate: None }).await?;
+        status = api.update_tls(&Update { mode, names: Some(names), ..Update::default() }).await?;
     }
 
     let roots = status.ca.context("the cloud names no CA")?;
@@ -183,6 +183,11 @@ fn print_status(status: &Status) -> anyhow::Result<()> {
             validity.names.join(", "),
             pem::expiry(validity)
         ))?;
+    }
+
+    for (service, AcmeStatus { validity, .. }) in &status.acme {
+        let names = validity.names.join(", ");
+        say::line(&format!("from ACME, for {service}: {names}; until {}", pem::expiry(validity)))?;
     }
 
     Ok(())

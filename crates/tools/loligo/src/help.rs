@@ -7,7 +7,7 @@ const DAEMONS: &str = "Daemons, which `up` and `deploy` start for you";
 /// Each heading with its commands.
 const GROUPS: [(&str, &[&str]); 8] = [
     ("A cluster on this machine", &["up", "status", "down", "finalize"]),
-    ("A cluster on several hosts", &["deploy", "volume", "package", "takeover"]),
+    ("A cluster on several hosts", &["deploy", "acme", "volume", "package", "takeover"]),
     ("The cloud", &["cloud", "hardware", "tls", "import"]),
     ("Storage", &["ceph", "rbd", "rados", "iscsi", "nfs", "s3", "radosgw-admin"]),
     ("Backups and alerts", &["backup", "snapshot", "schedule", "notify"]),

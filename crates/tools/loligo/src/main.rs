@@ -57,6 +57,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Get and renew certificates from Let's Encrypt, or another CA with ACME
+    Acme(steward::cli::acme::Args),
     /// Choose where alerts are sent, and send a test alert
     Notify(steward::cli::notify::Args),
     /// Run backups, snapshots and their maintenance at set times
@@ -223,6 +225,7 @@ fn run() -> anyhow::Result<()> {
             s3::main(args)
         }
         Command::RadosgwAdmin { args } => s3::radosgw_admin(args),
+        Command::Acme(args) => steward::cli::acme::main(args),
         Command::Notify(args) => steward::cli::notify::main(args),
         Command::Schedule(args) => steward::cli::schedule::main(args),
         Command::Backup(args) => steward::cli::backup::main(args),

@@ -41,6 +41,9 @@ pub struct Args {
     /// Address and port; with any address but loopback it speaks TLS
     #[arg(long, default_value = "127.0.0.1:8443")]
     listen: SocketAddr,
+    /// Serve the certificate from ACME that this host's steward keeps in this file; implies TLS
+    #[arg(long, value_name = "FILE")]
+    acme_certificate: Option<PathBuf>,
     /// End when no pid file in this folder names a process that runs
     #[arg(long, value_name = "DIR")]
     end_with: Option<PathBuf>,
@@ -66,7 +69,8 @@ pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }
 
-async fn run(Args { dir, conf, listen, end_with, log_file, pid_file }: Args) -> anyhow::Result<()> {
+async fn run(args: Args) -> anyhow::Result<()> {
+    let Args { dir, conf, listen, acme_certificate, end_with, log_file, pid_file } = args;
     ensure!(!listen.ip().is_unspecified(), "--listen {listen}: name one address, for the certificate");
     let logins = Logins::new(conf)?;
     let logging = rados::Conf::new("client.dashboard", "ceph")?;
@@ -74,9 +78,12 @@ async fn run(Args { dir, conf, listen, end_with, log_file, pid_file }: Args) -> 
     let mut service = Service::start(&logging.config(), log_file.as_deref(), pid_file.as_deref())?;
     DirBuilder::new().recursive(true).mode(0o700).create(&dir).with_context(|| dir.display().to_string())?;
     let acceptor = tls::Acceptor::default();
-    let has_tls = !listen.ip().is_loopback();
+    let acme = acme_certificate.as_deref();
+    let mut acme_modified = certificate::modified(acme);
+    let refresh = || certificate::refresh(&acceptor, &dir, listen.ip(), acme);
+    let has_tls = !listen.ip().is_loopback() || acme.is_some();
     if has_tls {
-        certificate::refresh(&acceptor, &dir, listen.ip())?;
+        refresh()?;
     }
 
     let site = StorageSite::new(logins);
@@ -103,9 +110,15 @@ async fn run(Args { dir, conf, listen, end_with, log_file, pid_file }: Args) -> 
                 if end_with.as_deref().is_some_and(|folder| !has_daemons(folder)) {
                     return Ok(());
                 }
+
+                let modified = certificate::modified(acme);
+                if modified != acme_modified {
+                    acme_modified = modified;
+                    renewal.reset_immediately();
+                }
             }
             _ = renewal.tick(), if has_tls => {
-                if let Err(e) = certificate::refresh(&acceptor, &dir, listen.ip()) {
+                if let Err(e) = refresh() {
                     tracing::error!("TLS: {e:#}");
                 }
             }

@@ -1,7 +1,9 @@
 //! Requests and responses of `/compute/tls`, and of an agent's routes for TLS.
 
+use crate::acme::Service;
 use crate::{Fingerprint, Identity, Mode, Pins, Validity};
 use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::BTreeMap;
 
 /// The body of `PUT /compute/tls`. What it leaves out stays as it is.
 #[derive(Serialize, Deserialize, Clone, Debug, Default)]
@@ -16,6 +18,17 @@ pub struct Update {
     /// Replaces the operator's certificate; `null` removes it.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub certificate: Option<Option<Identity>>,
+    /// Replaces one of the certificates that the steward gets by ACME.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acme: Option<AcmeUpdate>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+#[serde(deny_unknown_fields)]
+pub struct AcmeUpdate {
+    pub service: Service,
+    /// `null` removes it.
+    pub certificate: Option<Identity>,
 }
 
 fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Option<Identity>>, D::Error> {
@@ -33,6 +46,17 @@ pub struct Status {
     pub names: Vec<String>,
     /// The operator's certificate.
     pub certificate: Option<Validity>,
+    /// The certificates from ACME.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub acme: BTreeMap<Service, AcmeStatus>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct AcmeStatus {
+    #[serde(flatten)]
+    pub validity: Validity,
+    /// See [`Identity::digest`].
+    pub digest: Fingerprint,
 }
 
 /// The certificates of the cloud's CAs.

@@ -2,6 +2,7 @@
 //!
 //! Ring 2. Keys, certificates and handshakes are made in `tls`.
 
+pub mod acme;
 pub mod api;
 pub mod bundle;
 pub mod token;
@@ -38,6 +39,13 @@ pub struct Identity {
     pub chain: String,
     /// The private key.
     pub key: String,
+}
+
+impl Identity {
+    /// Tells two chains apart, by their texts.
+    pub fn digest(&self) -> Fingerprint {
+        Fingerprint::of(self.chain.as_bytes())
+    }
 }
 
 impl fmt::Debug for Identity {

@@ -13,11 +13,13 @@ use rustls::pki_types::ServerName;
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use std::cell::RefCell;
+use std::cmp::Reverse;
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use time::OffsetDateTime;
 use tls_core::{Fingerprint, Identity};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, copy, split};
 use tokio::net::TcpStream;
@@ -61,16 +63,23 @@ impl Acceptor {
     /// Serves new connections with these certificates. `operators` is for clients that ask for one of its
     /// names, and `own` for all others. After an error the old ones go on serving.
     pub fn serve(&self, own: &Identity, operators: Option<&Identity>) -> anyhow::Result<()> {
+        self.serve_several(own, &[operators])
+    }
+
+    /// The same with several certificates of other CAs. Of those that fit a client, it gets the one that ends
+    /// last. So a certificate by hand stands in for one that ACME fails to renew, and the other way round.
+    pub fn serve_several(&self, own: &Identity, foreign: &[Option<&Identity>]) -> anyhow::Result<()> {
         let own = pem::certified_key(own)?;
-        let operators = operators.map(pem::certified_key).transpose()?;
         let ca = own.cert.last().map(|ca| Fingerprint::of(ca));
 
-        let names = operators.as_ref().and_then(|o| Fields::parse(&o.cert[0]).ok()).map(|f| f.names);
-        let has_address = names.iter().flatten().any(|name| name.parse::<IpAddr>().is_ok());
+        let foreign = foreign.iter().flatten().copied().map(Foreign::new);
+        let mut foreign = foreign.collect::<anyhow::Result<Vec<_>>>()?;
+        foreign.sort_by_key(|certificate| Reverse(certificate.not_after));
+
         let mut config = ServerConfig::builder_with_provider(PROVIDER.clone())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
-            .with_cert_resolver(Arc::new(Certificates { own, operators, has_address }));
+            .with_cert_resolver(Arc::new(Certificates { own, foreign }));
         config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
 
         let mut settings = self.0.borrow_mut();
@@ -159,26 +168,48 @@ async fn relay(config: Arc<ServerConfig>, tcp: std::net::TcpStream, pipe: Duplex
     }
 }
 
+/// A certificate of the operator, or from ACME.
+#[derive(Debug)]
+struct Foreign {
+    key: Arc<CertifiedKey>,
+    not_after: OffsetDateTime,
+    /// It names an IP address.
+    has_address: bool,
+}
+
+impl Foreign {
+    fn new(identity: &Identity) -> anyhow::Result<Foreign> {
+        let key = pem::certified_key(identity)?;
+        let fields = Fields::parse(&key.cert[0])?;
+        let has_address = fields.names.iter().any(|name| name.parse::<IpAddr>().is_ok());
+        Ok(Foreign { key, not_after: fields.not_after, has_address })
+    }
+
+    fn fits(&self, server_name: Option<&str>) -> bool {
+        match server_name {
+            // A client that connects to an address sends no name.
+            None => self.has_address,
+            Some(INTERNAL_NAME) => false,
+            Some(name) => {
+                match (ParsedCertificate::try_from(&self.key.cert[0]), ServerName::try_from(name)) {
+                    (Ok(leaf), Ok(name)) => verify_server_name(&leaf, &name).is_ok(),
+                    _ => false,
+                }
+            }
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Certificates {
     own: Arc<CertifiedKey>,
-    operators: Option<Arc<CertifiedKey>>,
-    /// The operator's certificate names an IP address.
-    has_address: bool,
+    /// The one that ends last comes first.
+    foreign: Vec<Foreign>,
 }
 
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let fits = |operators: &&Arc<CertifiedKey>| match hello.server_name() {
-            // A client that connects to an address sends no name.
-            None => self.has_address,
-            Some(INTERNAL_NAME) => false,
-            Some(name) => match (ParsedCertificate::try_from(&operators.cert[0]), ServerName::try_from(name))
-            {
-                (Ok(leaf), Ok(name)) => verify_server_name(&leaf, &name).is_ok(),
-                _ => false,
-            },
-        };
-        Some(self.operators.as_ref().filter(fits).unwrap_or(&self.own).clone())
+        let fitting = self.foreign.iter().find(|foreign| foreign.fits(hello.server_name()));
+        Some(fitting.map_or(&self.own, |foreign| &foreign.key).clone())
     }
 }

@@ -14,12 +14,14 @@ pub mod pem;
 mod pkcs7;
 mod probe;
 mod provider;
+mod signing_request;
 mod trust;
 pub mod x509;
 
 pub use acceptor::{Acceptor, Connection, PLAIN_REFUSED, Stream};
 pub use connector::{Connector, INTERNAL_NAME, connect_foreign, foreign_config, system_cas};
 pub use probe::{expiry, probe};
+pub use signing_request::SigningRequest;
 pub use trust::verify_foreign;
 pub use x509::fuzz_certificate;
 

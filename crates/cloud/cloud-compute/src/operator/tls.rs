@@ -3,14 +3,15 @@
 use crate::hosts::agents;
 use cloud_api::NoContent;
 use cloud_api::compute::operator::{CaStep, ReplaceCas};
-use cloud_state::compute::{OtherCas, TlsSettings};
+use cloud_state::compute::{AcmeCertificate, OtherCas, TlsSettings};
 use cloud_state::{Ctx, Halt, Reply, State, Work, WorkResult};
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
 use serde_json::json;
-use tls_core::api::{Proof, Status, Update};
+use tls_core::acme::Service;
+use tls_core::api::{AcmeStatus, AcmeUpdate, Proof, Status, Update};
 use tls_core::work::{Output, Work as TlsWork};
-use tls_core::{Authorities, Mode, is_server_name, token};
+use tls_core::{Authorities, Checked, Identity, Mode, is_server_name, token};
 
 /// Extra names in a member's certificate.
 const NAMES_MAX: usize = 32;
@@ -30,13 +31,49 @@ fn run(ctx: &Ctx<'_>, work: TlsWork) -> Result<Output, Halt> {
     Ok(output.map_err(|why| Fault::new(status, format!("Nothing was changed: {why}.")))?)
 }
 
+fn check(ctx: &Ctx<'_>, given: Identity) -> Result<Checked, Halt> {
+    require_tls(ctx)?;
+    let Output::Checked(checked) = run(ctx, TlsWork::Check(given))? else {
+        unreachable!("a result fits its work")
+    };
+    Ok(checked)
+}
+
+fn update_acme(ctx: &Ctx<'_>, state: &mut State, update: AcmeUpdate) -> Result<(), Halt> {
+    let AcmeUpdate { service, certificate } = update;
+    state.check_level(CloudLevel::V5, "certificates from ACME")?;
+    if !service.is_of_cloud() {
+        return Err(Fault::bad_request(format!("The cloud keeps no certificate for {service}.")).into());
+    }
+
+    let Some(given) = certificate else {
+        state.compute.acme_certificates.remove(&service.to_string());
+        return Ok(());
+    };
+    if let Service::Console(host) = &service
+        && state.compute.hosts.get(host).is_none()
+    {
+        return Err(Fault::bad_request(format!("There is no compute host {host}.")).into());
+    }
+
+    let certificate = check(ctx, given)?;
+    state.compute.acme_certificates.put(AcmeCertificate { service, certificate });
+    Ok(())
+}
+
 /// `GET /tls`.
 pub fn show(_: &Ctx<'_>, state: &State) -> Reply {
+    let acme_status = |AcmeCertificate { service, certificate }: &AcmeCertificate| {
+        let validity = certificate.validity.clone();
+        (service.clone(), AcmeStatus { validity, digest: certificate.identity.digest() })
+    };
+
     let status = state.tls().map(|settings| Status {
         mode: settings.mode,
         ca: state.tls_roots(),
         names: settings.names.clone(),
         certificate: settings.certificate.as_ref().map(|checked| checked.validity.clone()),
+        acme: state.compute.acme_certificates.iter().map(acme_status).collect(),
     });
     Ok(Answer::json(200, &json!(status.unwrap_or_default())))
 }
@@ -112,13 +149,10 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     match update.certificate {
         None => {}
         Some(None) => settings.certificate = None,
-        Some(Some(given)) => {
-            require_tls(ctx)?;
-            let Output::Checked(checked) = run(ctx, TlsWork::Check(given))? else {
-                unreachable!("a result fits its work")
-            };
-            settings.certificate = Some(checked);
-        }
+        Some(Some(given)) => settings.certificate = Some(check(ctx, given)?),
+    }
+    if let Some(acme) = update.acme {
+        update_acme(ctx, state, acme)?;
     }
 
     state.compute.tls.put(settings);
@@ -136,9 +170,17 @@ pub fn ca_proof(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 
 /// `GET /agents/{host}/console-certificate?address=IP`: a new key and certificate for a host's consoles.
+/// With `source=acme` it is the host's certificate from ACME, or `null`.
 pub fn console_certificate(ctx: &Ctx<'_>, state: &State) -> Reply {
     agents::host(ctx, state)?;
     require_tls(ctx)?;
+
+    if ctx.request.query("source").is_some_and(|source| source == "acme") {
+        // With the console CA's certificate, browsers that trust that CA still show consoles.
+        let certificate = state.acme_certificate(&Service::Console(ctx.param("host").to_owned()));
+        let valid = certificate.filter(|checked| checked.validity.not_after >= i64::from(ctx.now.sec));
+        return Ok(Answer::json(200, &json!(valid)));
+    }
 
     let address = ctx.request.query("address").and_then(|address| address.parse().ok());
     let address = address.ok_or_else(|| Fault::bad_request("The query's `address` is no IP address."))?;

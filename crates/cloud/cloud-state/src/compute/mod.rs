@@ -34,4 +34,4 @@ pub use ordered_start::*;
 pub use rebalancing::*;
 pub use rows::*;
 pub use server::*;
-pub use tls::{OtherCas, TlsSettings};
+pub use tls::{AcmeCertificate, OtherCas, TlsSettings};

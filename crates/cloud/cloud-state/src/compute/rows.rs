@@ -76,6 +76,7 @@ crate::table::tables! {
         numbers: Number,
         tls: super::tls::TlsSettings,
         other_cas: super::tls::OtherCas,
+        acme_certificates: super::tls::AcmeCertificate,
     }
 }
 

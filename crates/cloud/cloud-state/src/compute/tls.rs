@@ -3,6 +3,7 @@
 use crate::table::Row;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
+use tls_core::acme::Service;
 use tls_core::api::Roots;
 use tls_core::{Authorities, Checked, Mode};
 
@@ -41,6 +42,22 @@ impl Row for OtherCas {
 
     fn key(&self) -> String {
         "cas".to_owned()
+    }
+}
+
+/// A certificate that the steward has got by ACME, for the API or for one host's consoles.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct AcmeCertificate {
+    pub service: Service,
+    pub certificate: Checked,
+}
+
+impl Row for AcmeCertificate {
+    const PREFIX: &'static str = "compute/acme-certificates/";
+    const SINCE: CloudLevel = CloudLevel::V5;
+
+    fn key(&self) -> String {
+        self.service.to_string()
     }
 }
 

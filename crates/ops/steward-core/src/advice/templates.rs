@@ -201,6 +201,10 @@ pub fn for_check(code: &str) -> &'static str {
             "Renew it. The cloud's own is replaced by `loligo tls certificate --cert FILE --key FILE`, and a \
              gateway's in its file."
         }
+        "ACME_FAILED" | "ACME_EXPIRING" => {
+            "The former certificate is served until it ends. `loligo acme status` shows the cause. Remove that, and \
+             try again at once: `loligo acme renew NAME`."
+        }
         "BACKUP_FAILED" | "SNAPSHOT_FAILED" => {
             "The steward's log has each item's error. Remove the cause, and run the schedule again: `loligo \
              schedule run NAME`."

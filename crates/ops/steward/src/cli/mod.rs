@@ -1,5 +1,6 @@
 //! The commands. Each but `hardware` and `snapshot` has the flags of [`ClusterArgs`](crate::ClusterArgs).
 
+pub mod acme;
 pub mod backup;
 pub mod cloud_backup;
 mod guest_files;

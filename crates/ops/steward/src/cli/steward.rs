@@ -86,6 +86,10 @@ async fn configure(
         cluster.check_level(schedule).await.with_context(|| format!("[schedules.{name}]"))?;
     }
 
+    if let Some(acme) = &desired.acme {
+        cluster.check_level(acme).await.context("[acme]")?;
+    }
+
     for (name, target) in &desired.notify {
         cluster.check_level(target).await.with_context(|| format!("[notify.{name}]"))?;
     }

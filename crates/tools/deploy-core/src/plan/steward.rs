@@ -32,6 +32,17 @@ impl Planner<'_> {
         }
     }
 
+    /// A hook has the login at a DNS provider, so only the stewards' hosts keep it.
+    fn dns_hooks(&mut self, spec: &Spec, described: &Described) -> Result<(), Failure> {
+        for (name, host) in &spec.hosts {
+            let file = described.dns_hook_file().filter(|_| host.roles.contains(&Role::Mon));
+            if file.is_some() || self.world.host(name)?.has_dns_hook {
+                self.step(name, Step::SetDnsHook(file.map(str::to_owned)))?;
+            }
+        }
+        Ok(())
+    }
+
     /// For a cloud that does not exist yet. The disks come first, so a run that was cut off is repeated
     /// whole.
     pub(super) fn restore(&mut self, spec: &Spec, member: &str) -> Result<(), Failure> {
@@ -94,6 +105,8 @@ impl Planner<'_> {
             self.local(Stage::Delete(files::RECORDS_KEY.into()));
         }
 
+        // The first order begins as soon as the settings are stored.
+        self.dns_hooks(spec, &described)?;
         self.at_monitor(Step::ConfigureSteward(described))?;
         for (name, _) in spec.with(Role::Mon) {
             self.step(name, Step::StartSteward(name.into()))?;

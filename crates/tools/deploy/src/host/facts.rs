@@ -56,6 +56,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         cloud_has_sign_on: cloud::has_sign_on(),
         cloud_has_designate: cloud::has_designate(),
         has_mirror: exists(super::steward::MIRROR_HOME),
+        has_dns_hook: exists(&super::steward::dns_hook_path()),
         has_proxy: exists(super::system::PROXY_FILE),
         serves_disks: exists(&format!("{}/keyring", super::disk_jobs::HOME)),
         is_rebooting: super::reboot::is_pending(),

@@ -135,6 +135,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::StartDashboard(monitor, at) => dashboard::start(monitor, *at)?,
         Step::StopDashboard(monitor) => dashboard::stop(monitor)?,
         Step::StartSteward(monitor) => steward::start(monitor)?,
+        Step::SetDnsHook(hook) => steward::set_dns_hook(hook.as_deref(), files)?,
         Step::SetMirror(monitor, runs) => steward::set_mirror(monitor, *runs)?,
         Step::ConfigureSteward(described) => steward::configure(described, files)?,
         Step::FetchBackupKey { store, file } => given = [(file.clone(), steward::backup_key(store)?)].into(),

@@ -48,6 +48,20 @@ fn run_beside(unit: &str, home: &str, keyring: &str) -> anyhow::Result<()> {
     run(&["systemctl", "start", unit]).map(drop)
 }
 
+pub fn dns_hook_path() -> String {
+    format!("{HOME}/{}", steward_core::acme::DNS_HOOK)
+}
+
+pub fn set_dns_hook(file: Option<&str>, files: &Files) -> anyhow::Result<()> {
+    let path = dns_hook_path();
+    let Some(file) = file else { return Ok(fs::remove_file(path)?) };
+
+    let text = files.get(file).with_context(|| format!("{file} was not sent"))?;
+    let text = deploy_core::acme::dns_hook(file, text).map_err(anyhow::Error::msg)?;
+    private_folder(HOME, SYSTEM_USER)?;
+    put(&path, &text, 0o700, SYSTEM_USER)
+}
+
 pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
     let unit = format!("loligo-mirror@{monitor}.service");
     let user = format!("client.rbd-mirror.{monitor}");

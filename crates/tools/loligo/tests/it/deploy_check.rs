@@ -69,6 +69,46 @@ fn check_and_apply_name_each_fault() {
 }
 
 #[test]
+fn acme_is_checked_with_its_files_and_the_roles() {
+    let files = [("hook", "\u{feff}#!/bin/sh\r\n"), ("key", "+/+/AA==\r\n"), ("words", "hunter 2\n")];
+    let check = |lines: &str| {
+        let table = format!("[acme]\ndirectory = 'https://ca.example.org/dir'\n{lines}");
+        deploy(&folder(&table, &files), "check")
+    };
+    let sound = "agree_tos = true\ncloud = ['Cloud.example.org']";
+
+    let run = check(&format!("{sound}\ndns_hook_file = 'hook'\neab_kid = 'k'\neab_key_file = 'key'"));
+    assert_eq!(run.code, Some(0), "{run:?}");
+
+    let run = check(&format!("{sound}\n[hosts.b]\nroles = ['cloud']"));
+    assert!(run.stdout.contains("names that lead to b, forward port 80"), "{run:?}");
+
+    for (lines, expected) in [
+        ("cloud = ['a.example.org']", "terms of service"),
+        ("agree_tos = true", "give names"),
+        ("agree_tos = true\ncloud = ['*.example.org']", "needs the DNS challenge"),
+        ("agree_tos = true\ncloud = ['192.0.2.1']", "is an address"),
+        ("agree_tos = true\ncloud = ['https://a.example.org']", "no DNS name"),
+        (&format!("{sound}\ncontact = ['mailto:a@example.org']"), "not one mail address"),
+        (&format!("{sound}\ns3 = ['s3.example.org']"), "role \"s3\""),
+        (&format!("{sound}\ndashboard = ['a.example.org']"), "dashboard = true"),
+        (&format!("{sound}\nconsole_domain = 'example.org'"), "compute hosts"),
+        (&format!("{sound}\nchallenge = 'dns'"), "dns_hook_file"),
+        (&format!("{sound}\ndns_hook_file = 'gone'"), "gone is missing"),
+        (&format!("{sound}\ndns_hook_file = 'words'"), "begins with #!"),
+        (&format!("{sound}\nca_file = 'words'"), "BEGIN CERTIFICATE"),
+        (&format!("{sound}\neab_kid = 'k'"), "both the key id and the key"),
+        (&format!("{sound}\neab_kid = 'k'\neab_key = 'hunter'"), "eab_key_file"),
+        (&format!("{sound}\neab_kid = 'k'\neab_key_file = 'words'"), "base64"),
+    ] {
+        let run = check(lines);
+        assert_eq!(run.code, Some(2), "{lines}: {run:?}");
+        assert!(run.stderr.contains(expected), "{lines}: {run:?}");
+        assert!(!run.stderr.contains("hunter"), "{lines}: {run:?}");
+    }
+}
+
+#[test]
 fn json_lists_all_problems() {
     let dir =
         folder(&format!("{SCHEDULE}when = 'daily'\ntimezone = 'CEST'\n[notify.c]\nwebhook_file = 'f'"), &[]);

@@ -57,6 +57,7 @@ const TABLES: &[Table] = &[
     },
     Table { header: "[openid]", name: "OpenId", guide: "cloud/identity.md#single-sign-on" },
     Table { header: "[proxy]", name: "Proxy", guide: "operate/backup-stores.md#http-proxies" },
+    Table { header: "[acme]", name: "Acme", guide: "operate/acme.md" },
     Table { header: "[notify.NAME]", name: "Target", guide: "operate/notifications.md" },
     Table { header: "[damping]", name: "Damping", guide: "operate/notifications.md" },
     Table { header: "[stores.NAME]", name: "StoreSettings", guide: "operate/backup-stores.md" },
@@ -65,11 +66,18 @@ const TABLES: &[Table] = &[
 
 /// Keys that `Described` takes out of a table before the struct sees it: the header, a line that sets the
 /// key, and the rest of its row.
-const TAKEN_EARLY: &[(&str, &str, &str)] = &[(
-    "[stores.NAME]",
-    "verify = false",
-    "boolean | `true` | `false` switches off the verification that each store has by default.",
-)];
+const TAKEN_EARLY: &[(&str, &str, &str)] = &[
+    (
+        "[stores.NAME]",
+        "verify = false",
+        "boolean | `true` | `false` switches off the verification that each store has by default.",
+    ),
+    (
+        "[acme]",
+        "dns_hook_file = 'hook'",
+        "string |  | The script that publishes and removes TXT records. `apply` copies it to the monitors' hosts.",
+    ),
+];
 
 /// The types that are written as one value, with their names on the page.
 const VALUES: &[(&str, &str)] = &[
