@@ -1,6 +1,8 @@
 """Pebble, the small ACME server of Let's Encrypt, with a name server that leads every name to 127.0.0.1."""
 
 import json
+import socket
+import ssl
 from pathlib import Path
 from typing import Any
 
@@ -13,15 +15,34 @@ EAB_KEY = "c2hhcmVkLXdpdGgtdGhlLWNh"
 PREDICTABLE = {"PEBBLE_VA_NOSLEEP": 1, "PEBBLE_WFE_NONCEREJECT": 0, "PEBBLE_AUTHZREUSE": 0}
 
 
+def served(root: Path | str, port: int, name: str, ip: str = "127.0.0.1") -> str | None:
+    """The serial number of the certificate at a port, if a client that trusts only this root accepts it for the name."""
+    context = ssl.create_default_context(cafile=root)
+    try:
+        with socket.create_connection((ip, port), 10) as tcp, context.wrap_socket(tcp, server_hostname=name) as tls:
+            return str(tls.getpeercert()["serialNumber"])
+    except OSError:
+        return None
+
+
+def await_new(root: Path, port: int, name: str, old: str | None = None, ip: str = "127.0.0.1") -> str:
+    def look() -> str:
+        serial = served(root, port, name, ip)
+        return serial if serial and serial != old else ""
+
+    return wait_until(f"a new certificate for {name}", look)
+
+
 class Pebble:
-    def __init__(self, background: Background) -> None:
+    def __init__(self, background: Background, ip: str = "127.0.0.1") -> None:
         self.background = background
-        self.address = f"127.0.0.1:{free_port()}"
+        self.address = f"{ip}:{free_port()}"
         self.directory = f"https://{self.address}/dir"
         # Where it looks for the responses to HTTP challenges.
         self.http_port = free_port()
+        self.management = f"{ip}:{free_port()}"
         self.dns_address = f"127.0.0.1:{free_port()}"
-        self.dns_control = f"127.0.0.1:{free_port()}"
+        self.dns_control = f"{ip}:{free_port()}"
         # The certificate of its own port, and the root of those that it issues.
         self.ca_file = background.folder / "pebble.pem"
         self.root_file = background.folder / "pebble-root.pem"
@@ -29,7 +50,7 @@ class Pebble:
 
         run(
             "openssl req -x509 -nodes -subj /CN=pebble -newkey ec -pkeyopt ec_paramgen_curve:P-256",
-            *["-addext", "subjectAltName=IP:127.0.0.1", "-keyout", self.key_file, "-out", self.ca_file],
+            *["-addext", f"subjectAltName=IP:{ip}", "-keyout", self.key_file, "-out", self.ca_file],
         )
         unused = ["-http01=", "-https01=", "-tlsalpn01=", "-defaultIPv6="]
         background.start("dns", "pebble-challtestsrv", *unused, "-dns01", self.dns_address, "-management", self.dns_control)
@@ -37,10 +58,9 @@ class Pebble:
 
     def start(self, **options: Any) -> None:
         """Each start has a new root, and knows no account."""
-        management = f"127.0.0.1:{free_port()}"
         config = {
             "listenAddress": self.address,
-            "managementListenAddress": management,
+            "managementListenAddress": self.management,
             "certificate": str(self.ca_file),
             "privateKey": str(self.key_file),
             "httpPort": self.http_port,
@@ -50,9 +70,10 @@ class Pebble:
         file = self.background.folder / "pebble.json"
         file.write_text(json.dumps({"pebble": config | options}))
 
-        self.process = self.background.start("pebble", "pebble -strict -config", file, "-dnsserver", self.dns_address, env=PREDICTABLE)
+        command = ["pebble -strict -config", file, "-dnsserver", self.dns_address]
+        self.process = self.background.start("pebble", *command, env=PREDICTABLE)
         fetch = ["curl -sf --cacert", self.ca_file]
-        wait_until("Pebble's root", lambda: succeeds(*fetch, "-o", self.root_file, f"https://{management}/roots/0"))
+        wait_until("Pebble's root", lambda: succeeds(*fetch, "-o", self.root_file, f"https://{self.management}/roots/0"))
         wait_until("Pebble's directory", lambda: succeeds(*fetch, self.directory))
 
     def stop(self) -> None:
@@ -65,6 +86,11 @@ class Pebble:
 
     def orders(self) -> int:
         return self.background.log("pebble").count("POST /order-plz")
+
+    def status(self, serial: str) -> str:
+        """`Valid` or `Revoked`."""
+        url = f"https://{self.management}/cert-status-by-serial/{serial}"
+        return json.loads(run("curl -sSf --cacert", self.ca_file, url))["Status"]
 
     def lead_name(self, name: str, address: str) -> None:
         run("curl -sSf -d", json.dumps({"host": name}), f"{self.dns_control}/clear-a")

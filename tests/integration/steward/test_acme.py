@@ -1,20 +1,24 @@
 """Certificates by ACME, from Pebble: their issue and renewal, failures, and kills."""
 
+import http.server
 import json
 import re
 import shutil
 import socket
 import ssl
+import threading
+import time
+from datetime import datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
 
+from harness.built import LOLIGO
 from harness.cloud import IMAGES, Login
 from harness.cluster import loligo, loligo_refuses
-from harness.built import LOLIGO
-from harness.pebble import EAB_KEY, EAB_KID, Pebble
-from harness.process import attempt, free_port, run
+from harness.pebble import EAB_KEY, EAB_KID, Pebble, await_new, served
+from harness.process import attempt, free_port, run, succeeds
 from harness.wait import wait_for, wait_until
 
 SMALL = "--osds 1 --osd-size 256M --steward"
@@ -44,24 +48,6 @@ def states(cluster):
 
 def acme_checks(cluster):
     return {code: " ".join(lines) for code, lines in cluster.health_checks().items() if code.startswith("ACME")}
-
-
-def served(root, port, name):
-    """The serial number of the certificate at a port, if a client that trusts only this root accepts it for the name."""
-    context = ssl.create_default_context(cafile=root)
-    try:
-        with socket.create_connection(("127.0.0.1", port)) as tcp, context.wrap_socket(tcp, server_hostname=name) as tls:
-            return tls.getpeercert()["serialNumber"]
-    except OSError:
-        return None
-
-
-def await_new(root, port, name, old=None):
-    def look():
-        serial = served(root, port, name)
-        return serial if serial != old else None
-
-    return wait_until(f"a new certificate for {name}", look)
 
 
 def cloud_setting(cluster, name):
@@ -118,7 +104,8 @@ def test_the_cloud_s3_and_consoles_get_certificates_and_keep_them_through_failur
     # The issue, at a CA that wants a binding.
     pebble.start(externalAccountBindingRequired=True)
     Path("eab").write_text(f"\ufeff{EAB_KEY}\r\n")
-    names = f"--cloud cloud.example.org --cloud API.example.org --s3 s3.example.org --console-domain example.org --console-host {host}"
+    names = "--cloud cloud.example.org --cloud API.example.org --s3 s3.example.org"
+    names += f" --console-domain example.org --console-host {host}"
     set_http(cluster, pebble, *names.split(), "--contact", "ops@example.org", "--eab-kid", EAB_KID, "--eab-key-file", "eab")
     cloud = await_new(root, cloud_port, "api.example.org")
     s3 = await_new(root, s3_port, "s3.example.org")
@@ -140,7 +127,7 @@ def test_the_cloud_s3_and_consoles_get_certificates_and_keep_them_through_failur
     s3 = await_new(root, s3_port, "s3.example.org", s3)
     await_new(root, console_port, console_name, console)
     assert gateway.poll() is None
-    assert not attempt("curl -s", f"127.0.0.1:{pebble.http_port}").stdout
+    wait_until("a closed port", lambda: not succeeds("curl -s", f"127.0.0.1:{pebble.http_port}"))
 
     # A name that leads elsewhere.
     pebble.lead_name("api.example.org", "127.0.0.2")
@@ -175,6 +162,7 @@ def test_the_cloud_s3_and_consoles_get_certificates_and_keep_them_through_failur
     wait_until("the end of the keys", lambda: "PRIVATE KEY" not in cluster.ceph("config-key dump"))
 
 
+@pytest.mark.long
 def test_each_steward_answers_and_the_next_leader_renews_in_time(own_cluster, pebble, background):
     cluster = own_cluster()
     cluster.up(SMALL, "--mons", 3)
@@ -220,8 +208,10 @@ def test_a_hook_proves_a_wildcard_and_its_records_are_removed(own_cluster, pebbl
     publish = f"""[ $1 = present ] && verb=set || verb=clear
     curl -sSf -d '{{"host": "'$2'", "value": "'$3'"}}' {pebble.dns_control}/$verb-txt"""
 
-    def set_dns(delay):
-        acme(cluster, "set", *pebble.flags(), "--s3", "s3.example.org", "--s3", "*.s3.example.org", "--dns", "--dns-delay", delay)
+    names = ["--s3", "s3.example.org", "--s3", "*.s3.example.org", "--dns"]
+
+    def set_dns(delay, *more):
+        acme(cluster, "set", *pebble.flags(), *names, "--dns-delay", delay, *more)
 
     def calls():
         return Path("calls").read_text().splitlines()
@@ -249,6 +239,17 @@ def test_a_hook_proves_a_wildcard_and_its_records_are_removed(own_cluster, pebbl
     set_dns("1s")
     first = await_new(pebble.root_file, port, "bucket.s3.example.org")
 
+    staging = ["--directory", f"https://{pebble.address}/staging", "--agree-tos"]
+    loligo_refuses(1, "no browser trusts", "acme set --dir", cluster.dir, *staging, *names)
+
+    # A revocation. Its order also tells the CA of a new contact.
+    set_dns("1s", "--contact", "new@example.org")
+    acme(cluster, "revoke", "s3")
+    assert pebble.status(first) == "Revoked"
+    first = await_new(pebble.root_file, port, "s3.example.org", first)
+    assert pebble.status(first) == "Valid"
+    assert "POST /my-account/" in background.log("pebble")
+
     # A CA that has lost its accounts.
     pebble.stop()
     old_root = shutil.copy(pebble.root_file, "old-root.pem")
@@ -259,6 +260,7 @@ def test_a_hook_proves_a_wildcard_and_its_records_are_removed(own_cluster, pebbl
     await_new(pebble.root_file, port, "s3.example.org")
 
 
+@pytest.mark.long
 def test_each_slip_of_the_operator_is_named(own_cluster, pebble):
     cluster = own_cluster()
     cluster.up(SMALL)
@@ -287,3 +289,46 @@ def test_each_slip_of_the_operator_is_named(own_cluster, pebble):
     unserved = "cloud is not updated.*no link to a cloud with TLS.*dashboard is not updated.*--dashboard-certificate"
     wait_until("both causes", lambda: re.search(unserved, acme_checks(cluster).get("ACME_FAILED", "")))
     assert states(cluster) == {"cloud": "failed", "dashboard": "failed"}
+
+
+class RateLimited(http.server.BaseHTTPRequestHandler):
+    """A CA that shows its directory, and refuses all else for three hours."""
+
+    def reply(self, status, body):
+        data = json.dumps(body).encode() if body else b""
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(data)))
+        self.send_header("Retry-After", "10800")
+        self.send_header("Replay-Nonce", "nonce")
+        self.end_headers()
+        self.wfile.write(data)
+
+    def do_GET(self):
+        url = f"https://127.0.0.1:{self.server.server_port}/any"
+        self.reply(200, {"newNonce": url, "newAccount": url, "newOrder": url})
+
+    def do_HEAD(self):
+        self.reply(200, None)
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.reply(429, {"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many"})
+
+
+@pytest.mark.long
+def test_the_next_order_waits_as_long_as_the_ca_asks(own_cluster, pebble):
+    cluster = own_cluster()
+    cluster.up(SMALL)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(pebble.ca_file, pebble.key_file)
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), RateLimited) as ca:
+        ca.socket = context.wrap_socket(ca.socket, server_side=True)
+        threading.Thread(target=ca.serve_forever, daemon=True).start()
+        began = time.time()
+        acme(cluster, "set", "--directory", f"https://127.0.0.1:{ca.server_port}/", *pebble.flags()[2:], "--s3", "s3.example.org")
+        renewal_fails(cluster, "too many.*rateLimited")
+        ca.shutdown()
+
+    [status] = json.loads(acme(cluster, "status", "--json"))
+    assert datetime.fromisoformat(status["next_order"]).timestamp() >= int(began) + 10800

@@ -35,6 +35,9 @@ fn long_form(&(name, subjects, seconds, cores): &Row) -> Job {
     let job = Job::new(name, subjects, "xtask pytest", seconds, cores).args(&[&file]);
     let job = job.reading(&file).shipped().after(&["build"]).env("LOLIGO_LONG", "1");
 
+    if name.starts_with("deploy/") {
+        return job.after(&["lab"]).reading("tests/deploy/").in_lab();
+    }
     if PROMISE_TIMES.contains(&name) { job.alone() } else { job }
 }
 

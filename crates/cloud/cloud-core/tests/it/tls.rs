@@ -69,6 +69,27 @@ fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
 }
 
 #[test]
+fn a_certificate_from_acme_needs_its_level_and_a_service_of_the_cloud() {
+    let acme = |service: &str| json!({"acme": {"service": service, "certificate": {"chain": "", "key": ""}}});
+    let mut old = World::on(1, Options::default(), |keys| {
+        keys.insert(replica::level::KEY.into(), 4_u16.to_le_bytes().to_vec().into());
+    });
+    update(&mut old, json!({"mode": "optional"}));
+    assert_refused(&update(&mut old, acme("cloud")), 409, "finalize");
+
+    let mut w = World::new(1);
+    update(&mut w, json!({"mode": "optional"}));
+    assert_refused(&update(&mut w, acme("s3")), 400, "keeps no certificate");
+    assert_refused(&update(&mut w, acme("console.gone")), 400, "no compute host");
+    assert_refused(&update(&mut w, acme("mail")), 400, "console.HOST");
+
+    let admin = w.admin.clone();
+    let mut put = |scheme| request_by(&mut w, scheme, &admin, Put, "/compute/tls", &acme("cloud"));
+    assert_refused(&put("http"), 400, "only over TLS");
+    assert_refused(&put("https"), 400, "it is no certificate");
+}
+
+#[test]
 fn an_old_host_gets_a_proof_and_a_new_one_a_token_that_pins_the_ca() {
     let mut w = World::new(1);
     let ca = Fingerprint::of(b"api chain");

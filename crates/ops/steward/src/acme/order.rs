@@ -23,25 +23,31 @@ const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::f
 /// only just seen the settings makes itself known.
 const LISTENER_ROUNDS_MIN: u32 = 2;
 const LISTENER_ROUNDS_MAX: u32 = 6;
-const UNKNOWN_ACCOUNT: &str = "urn:ietf:params:acme:error:accountDoesNotExist";
+const PROBLEM_PREFIX: &str = "urn:ietf:params:acme:error:";
 
 #[derive(Serialize, Deserialize)]
-struct StoredAccount {
-    credentials: AccountCredentials,
+pub struct StoredAccount {
+    pub credentials: AccountCredentials,
     /// What the CA has been told.
     contact: Vec<String>,
 }
 
 /// The library words all that the CA refuses as "API error".
-fn describe(error: Error) -> anyhow::Error {
+pub fn describe(error: Error) -> anyhow::Error {
     match error {
         Error::Api(problem) => anyhow!(problem.to_string().replacen("API error", "the CA says", 1)),
         other => other.into(),
     }
 }
 
-fn is_unknown_account(error: &Error) -> bool {
-    matches!(error, Error::Api(problem) if problem.r#type.as_deref() == Some(UNKNOWN_ACCOUNT))
+pub fn is_problem(error: &Error, kind: &str) -> bool {
+    matches!(error, Error::Api(problem) if problem.r#type == Some(format!("{PROBLEM_PREFIX}{kind}")))
+}
+
+/// Each CA and binding has an account of its own, so a trial of another CA loses none.
+pub fn account_key(acme: &Acme) -> String {
+    let identity = to_json(&(&acme.directory, &acme.eab_kid));
+    format!("{ACCOUNTS}{}", Fingerprint::of(identity.as_bytes()))
 }
 
 /// What the CA has against the first name that it has refused.
@@ -63,19 +69,13 @@ pub struct Orderer<'a> {
 }
 
 impl Orderer<'_> {
-    /// Each CA and binding has its own, so a trial of a staging CA loses no account.
-    fn account_key(&self) -> String {
-        let identity = to_json(&(&self.acme.directory, &self.acme.eab_kid));
-        format!("{ACCOUNTS}{}", Fingerprint::of(identity.as_bytes()))
-    }
-
     fn contact_urls(&self) -> Vec<String> {
         self.acme.contact.iter().map(|address| format!("mailto:{address}")).collect()
     }
 
     async fn store_account(&self, credentials: AccountCredentials) -> anyhow::Result<()> {
         let stored = StoredAccount { credentials, contact: self.acme.contact.clone() };
-        self.round.cluster.change(&[(self.account_key(), Some(to_json(&stored)))].into()).await
+        self.round.cluster.change(&[(account_key(self.acme), Some(to_json(&stored)))].into()).await
     }
 
     async fn register(&self) -> anyhow::Result<Account> {
@@ -100,14 +100,14 @@ impl Orderer<'_> {
 
     /// Begins an order with the stored account. `None` if there is none, or the CA has forgotten it.
     async fn begin_with_account(&self, new: &NewOrder<'_>) -> anyhow::Result<Option<Order>> {
-        let key = self.account_key();
+        let key = account_key(self.acme);
         let keys = self.round.cluster.keys(&key).await?;
         let Some(stored) = read::<StoredAccount>(&keys, &key) else { return Ok(None) };
 
         let builder = Account::builder_with_http(Box::new(self.transport.clone()));
         let account = builder.from_credentials(stored.credentials).await.map_err(describe)?;
         let order = match account.new_order(new).await {
-            Err(error) if is_unknown_account(&error) => return Ok(None),
+            Err(error) if is_problem(&error, "accountDoesNotExist") => return Ok(None),
             order => order.map_err(describe)?,
         };
 

@@ -43,6 +43,13 @@ enum Command {
         #[command(flatten)]
         output: Output,
     },
+    /// Have the CA revoke a certificate whose key may have leaked, and order a new one
+    Revoke {
+        /// cloud, s3, dashboard or console.HOST
+        service: Service,
+        #[command(flatten)]
+        output: Output,
+    },
     /// End ACME, and serve its certificates no more
     Remove,
 }
@@ -128,6 +135,7 @@ async fn set(cluster: &Cluster, set: Set) -> anyhow::Result<()> {
         eab_kid: set.eab_kid,
         eab_key: read_optional(set.eab_key_file.as_deref())?,
     };
+    crate::acme::check_settings(cluster, &acme).await?;
     cluster.set(Acme::NAME, &acme).await?;
 
     warn_if_deployed(cluster).await?;
@@ -247,6 +255,15 @@ async fn renew(cluster: &Cluster, only: Option<Service>, output: Output) -> anyh
     Ok(())
 }
 
+async fn revoke(cluster: &Cluster, service: Service, output: Output) -> anyhow::Result<()> {
+    let acme = cluster.settings().await?.0.acme.context(NOT_SET_UP)?;
+    crate::acme::revoke(cluster, &acme, &service).await.context("nothing was revoked")?;
+
+    say::aside(&format!("the certificate of {service} is revoked"));
+    cluster.log(&format!("ACME: the certificate of {service} is revoked")).await?;
+    renew(cluster, Some(service), output).await
+}
+
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }
@@ -260,6 +277,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             output.print(&all, || print_status(&all))
         }
         Command::Renew { service, output } => renew(&cluster, service, output).await,
+        Command::Revoke { service, output } => revoke(&cluster, service, output).await,
         Command::Remove => {
             ensure!(!cluster.keys(&Acme::key(Acme::NAME)).await?.is_empty(), "ACME is not set up");
             cluster.remove::<Acme>(Acme::NAME).await?;

@@ -87,7 +87,7 @@ async fn configure(
     }
 
     if let Some(acme) = &desired.acme {
-        cluster.check_level(acme).await.context("[acme]")?;
+        crate::acme::check_settings(&cluster, acme).await.context("[acme]")?;
     }
 
     for (name, target) in &desired.notify {

@@ -59,3 +59,26 @@ async fn only_a_valid_member_of_the_pinned_ca_is_trusted() {
     assert!(acceptor.serve(&Identity { chain: String::new(), key: String::new() }, None).is_err());
     assert_eq!(download(&acceptor, &ours).await.unwrap(), 300_000);
 }
+
+#[tokio::test]
+async fn of_two_certificates_for_a_name_the_one_that_ends_later_is_served() {
+    let issue = |at| {
+        let ca = authority::create(now()).unwrap().api;
+        let identity = authority::issue(&ca, &["a.test".into()], at).unwrap();
+        (ca, identity)
+    };
+    let (_, earlier) = issue(now() - DAY);
+    let (ca, later) = issue(now());
+
+    for foreign in [[Some(&earlier), Some(&later)], [Some(&later), Some(&earlier)]] {
+        let acceptor = Acceptor::default();
+        acceptor.serve_several(&member(&ca, now()), &foreign).unwrap();
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let tcp = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let connector = Connector::foreign("a.test", &ca.chain).unwrap();
+        let server = acceptor.accept(listener.accept().await.unwrap().0, ());
+        let (_connection, handshake) = tokio::join!(server, connector.connect(tcp));
+        assert_eq!(handshake.err().map(|e| e.to_string()), None);
+    }
+}
