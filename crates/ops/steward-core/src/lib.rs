@@ -18,6 +18,7 @@ pub mod differences;
 pub mod disk_jobs;
 pub mod disk_services;
 pub mod drills;
+mod entry;
 pub mod expiry;
 pub mod fs_schedules;
 pub mod keys;
@@ -42,14 +43,15 @@ pub mod verification;
 pub mod webhook;
 
 pub use described::{Described, Fields, Table};
+pub use entry::Entry;
 pub use lease::{Election, Lease};
 pub use origin::Origin;
 pub use rate::Rate;
 pub use runs::{INTERRUPTED, Outcome, Runs, STALLED};
 pub use selector::Selector;
 pub use settings::{
-    CloudLink, ClusterName, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, PACKAGE_USER, Schedule,
-    Settings, StoreSettings, Target, check_name, check_package_folder,
+    CloudLink, ClusterName, Damping, Gateway, Job, LOCAL_STORE, MANUAL, PACKAGE_USER, Schedule, Settings,
+    StoreSettings, Target, check_name, check_package_folder,
 };
 pub use state::{Check, State};
 

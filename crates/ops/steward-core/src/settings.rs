@@ -4,11 +4,10 @@ use crate::acme::Acme;
 use crate::fs_schedules::FsPath;
 use crate::verification::{Unverified, Verification};
 use crate::webhook::Format;
-use crate::{Rate, Selector, keys};
+use crate::{Entry, Rate, Selector};
 use core::net::SocketAddr;
 use core::num::NonZeroU16;
 use schedule::{Calendar, Retention, Span};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,32 +45,6 @@ pub fn check_name(name: &str) -> Result<(), String> {
     match is_plain && (1..=32).contains(&name.len()) && !name.starts_with('-') {
         true => Ok(()),
         false => Err(format!("{name:?} is no name: use up to 32 letters, digits, dashes and underscores")),
-    }
-}
-
-/// A kind of setting.
-pub trait Entry: Serialize + DeserializeOwned {
-    /// Its table in `cluster.toml`, and its folder of keys.
-    const TABLE: &str;
-
-    /// Refuses one that cannot work.
-    fn check(&self) -> Result<(), String> {
-        Ok(())
-    }
-
-    /// A field of this entry that release 0.4 would refuse. It may be stored only from storage level 4 on.
-    fn field_of_level_4(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// The same for release 0.5, and level 5.
-    fn field_of_level_5(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// The key of the one with this name.
-    fn key(name: &str) -> String {
-        format!("{}{}/{name}", keys::PREFIX, Self::TABLE)
     }
 }
 

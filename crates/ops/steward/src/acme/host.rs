@@ -1,6 +1,6 @@
 //! [`AcmeHost`]: what every steward does for ACME on its own host.
 
-use super::has_unreadable_settings;
+use super::settings::has_unreadable_settings;
 use crate::cluster::{Cluster, read, to_json};
 use anyhow::Context;
 use http::{Handler, Limits, Server};

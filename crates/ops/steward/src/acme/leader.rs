@@ -1,9 +1,10 @@
 //! [`AcmeLeader`]: orders the certificates that are due, one at a time, beside the steward's rounds.
 
+use super::Round;
 use super::delivery::{Delivery, Desired};
 use super::order::{self, Orderer};
+use super::settings::has_unreadable_settings;
 use super::transport::Transport;
-use super::{Round, has_unreadable_settings};
 use crate::cluster::{Changes, to_json};
 use anyhow::ensure;
 use runtime::spawn_local;
@@ -23,12 +24,13 @@ const STORE_TRIES: u32 = 12;
 const INTERRUPTED: &str = "the steward has ended during the order";
 
 type Stored = BTreeMap<String, String>;
+type Task = JoinHandle<(Delivery, anyhow::Result<Option<Outcome>>)>;
 type Wanted = BTreeMap<Service, BTreeSet<String>>;
 
 /// Dropping it ends its order.
 #[derive(Default)]
 pub struct AcmeLeader {
-    task: Option<JoinHandle<(Delivery, anyhow::Result<Option<Outcome>>)>>,
+    task: Option<Task>,
     /// The task has it while it runs.
     delivery: Delivery,
     /// ACME is off, and nothing of it is left.
