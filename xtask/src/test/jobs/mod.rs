@@ -127,7 +127,8 @@ mod tests {
     fn a_name_calls_its_family() {
         let all = of(Tier::Long).unwrap();
         let called = |name| all.iter().filter(|job| job.is_called(name)).count();
-        assert_eq!([called("deploy"), called("sim"), called("mixed/upgrade@0.2")], [SCENARIOS.len(), 1, 1]);
+        let deployments = SCENARIOS.len() + SCRIPTS.iter().filter(|row| row.0.starts_with("deploy/")).count();
+        assert_eq!([called("deploy"), called("sim"), called("mixed/upgrade@0.2")], [deployments, 1, 1]);
         assert_eq!(called("mixed/upgrade"), releases::select("0.2..").unwrap().len());
     }
 }

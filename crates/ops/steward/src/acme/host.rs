@@ -33,7 +33,8 @@ pub struct HostArgs {
     /// Answer ACME's HTTP challenges here, in place of the address that all stewards have
     #[arg(long, value_name = "ADDRESS:PORT")]
     acme_listen: Option<SocketAddr>,
-    /// Keep the certificate from ACME for this host's `loligo dashboard` in this file, which its group may read
+    /// Keep the certificate from ACME for this host's `loligo dashboard` in this file, which its group may
+    /// read
     #[arg(long, value_name = "FILE")]
     dashboard_certificate: Option<PathBuf>,
 }
