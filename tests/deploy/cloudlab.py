@@ -165,6 +165,7 @@ class Cloud:
     """Boots the hosts, and deploys. `options` are those of `describe`."""
 
     storage_hosts = STORAGE_HOSTS
+    hypervisor = "qemu"
 
     def __init__(self, lab, computes=2, program="loligo", is_converged=False, **options):
         lab.ship_client_lib()
@@ -189,7 +190,7 @@ class Cloud:
 
             if host.is_compute:
                 roles.append("compute")
-                keys += 'hypervisor = "qemu"\nbridges = { public = "br-public" }\n'
+                keys += f'hypervisor = "{self.hypervisor}"\nbridges = {{ public = "br-public" }}\n'
                 keys += "" if client_lib is None else f"client_lib = {json.dumps(client_lib)}\n"
                 keys += compute_keys
             text += f"\n[hosts.{name}]\nroles = {json.dumps(roles)}\n{keys}\n"

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(3600);
 
+/// Apart from the packages for users, whose repository keeps all that is added to it.
+const LAB_PACKAGES: &str = "target/lab/package";
+
 /// A copy of a program or library without debug information.
 fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
     Path::new(copy).parent().map(std::fs::create_dir_all).transpose()?;
@@ -18,10 +21,27 @@ fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
 /// Packs a program and the library of a folder, with the manual if one is given, and answers the package's
 /// path.
 pub fn build_package(program: &Path, library: &Path, manual: Option<&Path>) -> anyhow::Result<PathBuf> {
-    const OUT: &str = "target/package";
-    stripped(&library.join(client_lib::FILE), &format!("{OUT}/{}", client_lib::FILE))?;
-    let mut pack = Command::new(stripped(program, &format!("{OUT}/loligo"))?);
-    pack.args(["package", "--client-lib", OUT, "--out", OUT]);
+    pack_into("target/package", program, Some(library), manual)
+}
+
+fn pack_into(
+    out: &str,
+    program: &Path,
+    library: Option<&Path>,
+    manual: Option<&Path>,
+) -> anyhow::Result<PathBuf> {
+    let mut pack = Command::new(stripped(program, &format!("{out}/loligo"))?);
+    pack.args(["package", "--out", out]);
+    if out == LAB_PACKAGES {
+        // Packing an unoptimized program tightly takes minutes.
+        pack.env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
+    }
+
+    if let Some(folder) = library {
+        stripped(&folder.join(client_lib::FILE), &format!("{out}/{}", client_lib::FILE))?;
+        pack.args(["--client-lib", out]);
+    }
+
     if let Some(archive) = manual {
         pack.arg("--manual").arg(archive);
     }
@@ -67,6 +87,10 @@ fn is_selected(stories: &[String], name: &str) -> bool {
     stories.is_empty() || stories.iter().any(|story| story == name)
 }
 
+fn is_family_selected(stories: &[String], prefix: &str) -> bool {
+    stories.is_empty() || stories.iter().any(|story| story.starts_with(prefix))
+}
+
 /// Runs the story `soak`.
 pub fn soak(mut args: Vec<String>) -> anyhow::Result<()> {
     let seed: u64 = util::take_number(&mut args, "--seed")?.unwrap_or(1);
@@ -93,7 +117,22 @@ fn lab(args: &mut Vec<String>) -> anyhow::Result<Command> {
 
         if is_selected(args, "debian13") {
             packages::ensure(&["tpm2-tools"])?;
-            script.env("REPOSITORY", repository::build(&build_package(&program, &library, None)?, None)?);
+        }
+
+        if is_family_selected(args, "machine_") {
+            packages::ensure(&["curl", "libnfs-utils", "python3-cephfs"])?;
+        }
+
+        if is_selected(args, "debian13") || is_family_selected(args, "machine_") {
+            let package = pack_into(LAB_PACKAGES, &program, Some(&library), None)?;
+            script.env("REPOSITORY", repository::build(&package, None)?);
+        }
+
+        if is_family_selected(args, "machine_upgrade") {
+            let release = releases::find("last")?.context("there is no release")?;
+            let released = build::released(&release.commit, build::Profile::Dev)?;
+            repository::build(&pack_into(LAB_PACKAGES, &released, None, None)?, None)?;
+            script.env("LAST_RELEASED", released);
         }
 
         if is_selected(args, "soak") {
