@@ -52,8 +52,8 @@ def check_data(admin):
     admin("timeout 120 loligo rbd export --no-progress data/data - | cmp - data")
 
 
-def spread_over_osds(admin, size, monitor=None):
+def spread_over_osds(admin, size):
     """Lets a new cluster keep its replicas on one host."""
     admin(f"""printf '[global]\\nosd_crush_chooseleaf_type = 0\\nosd_pool_default_size = {size}\\n' >ceph.conf
         printf 'osd_pool_default_min_size = 1\\nosd_journal_size = 128\\nosd_memory_target = 256M\\n' >>ceph.conf
-        loligo deploy new {(monitor or admin).name}""")
+        ceph-deploy new {admin.name}""")

@@ -3,7 +3,7 @@
 
 /// The cloud's pools.
 pub const POOLS: [&str; 4] = ["images", "volumes", "vms", "backups"];
-/// The PGs of each.
+/// The PGs of each in a cluster of `up`, and of an erasure coded pool.
 pub const PGS: u32 = 32;
 
 /// Users, with their rights as `auth get-or-create` takes them.

@@ -247,6 +247,18 @@ fn more_copies_count_against_the_limit_of_pgs() {
     m.set("p", "size", 2);
 }
 
+/// As the pools of a cloud, S3 and a file system on three disks.
+#[test]
+fn a_pool_without_a_number_of_pgs_takes_fewer_than_the_default_near_the_limit() {
+    let mut m = Model::new(1, 3);
+    m.configure("mon", "mon_max_pg_per_osd", 50);
+
+    for (name, pg_num) in [("a", 32), ("b", 8), ("c", 4), ("d", 2), ("e", 2), ("f", 1)] {
+        m.run(json!({"prefix": "osd pool create", "pool": name}));
+        assert_eq!(m.pool(name).pg_num, pg_num, "{name}");
+    }
+}
+
 /// Such a pool would have no OSDs at all.
 #[test]
 fn a_pools_size_stays_within_the_bounds_of_its_rule() {

@@ -3,7 +3,7 @@
 use super::cluster::Ceph;
 use super::system::{entries, exists, give, in_memory, put, read_trimmed, say};
 use super::{setup, units};
-use crate::cloud_needs::{COMPUTE_PACKAGES, OPTIONAL_PACKAGES, PGS, POOLS, users};
+use crate::cloud_needs::{COMPUTE_PACKAGES, OPTIONAL_PACKAGES, POOLS, users};
 use crate::data_pools;
 use crate::wire::{Files, Level};
 use anyhow::Context;
@@ -23,7 +23,7 @@ const OPTIONS: &str = "cloud.conf";
 
 /// A pool that is there stays as it is.
 pub fn make_pool(ceph: &Ceph, pool: &str) -> anyhow::Result<()> {
-    ceph.run(&["osd", "pool", "create", pool, &PGS.to_string()])?;
+    ceph.run(&["osd", "pool", "create", pool])?;
     ceph.run(&["osd", "pool", "application", "enable", pool, "rbd"]).map(drop)
 }
 

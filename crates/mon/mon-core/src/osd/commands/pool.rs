@@ -4,7 +4,7 @@ use crate::osd;
 use crate::osd::commands::dump::{pool_json, pool_line};
 use crate::osd::commands::map::pool_arg;
 use crate::osd::commands::pool_erasure;
-use crate::osd::commands::pool_pg_num::{check_pgs_per_osd, require_resizing};
+use crate::osd::commands::pool_pg_num::{check_pgs_per_osd, default_pg_num, require_resizing};
 use crate::osd::commands::pool_redundancy::{Redundancy, check_rule};
 use crate::osd::commands::pool_set::autoscale_mode;
 use crate::run::Run::{self, Across, Osd, Read, Report};
@@ -121,7 +121,7 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     };
 
     let pg_num = match a.int("pg_num").unwrap_or(0) {
-        0 => v.cfg.settings.num("osd_pool_default_pg_num") as i64,
+        0 => default_pg_num(v, osd, redundancy.size()).into(),
         n => n,
     };
 

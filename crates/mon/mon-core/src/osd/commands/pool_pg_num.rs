@@ -24,6 +24,20 @@ pub(super) fn require_resizing(v: &View, what: &str) -> Checked<()> {
     Err((Errno::EOPNOTSUPP, text))
 }
 
+/// The PGs of a new pool whose creator names no number: the default, or fewer if `mon_max_pg_per_osd` has no
+/// room for it. Stock starts such a pool with one PG, and so does not refuse it.
+pub(super) fn default_pg_num(v: &View, osd: &osd::Pending<'_>, size: u8) -> u32 {
+    let default = v.cfg.settings.num("osd_pool_default_pg_num") as u32;
+    let fits = |pg_num: u32| check_pgs_per_osd(v, osd, None, pg_num, size).is_ok();
+    if fits(default) {
+        return default;
+    }
+
+    // Half of the room stays for the next pool.
+    let halves = std::iter::successors(Some(default / 2), |pg_num| Some(pg_num / 2));
+    halves.take_while(|pg_num| *pg_num > 1).find(|pg_num| fits(pg_num * 2)).unwrap_or(1)
+}
+
 /// Checks `mon_max_pg_per_osd` for a new pool (`None`), or for a pool that is to have `pg_num` PGs.
 pub(super) fn check_pgs_per_osd(
     v: &View,
