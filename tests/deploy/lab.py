@@ -96,16 +96,18 @@ def build_compute_root():
 
 
 def build_other_root(suite):
-    """The files of all hosts of another release of Debian. They have libvirt and QEMU, and the first root's keys."""
+    """The files of all hosts of one release of Debian. They have what all roles need, and the first root's keys."""
     root = HOME / f"{suite}-root"
-    if (root / "etc/lab").exists():
+    stamp = root / "etc/lab"
+    packages = ",".join([PACKAGES, "swtpm-tools", "nfs-ganesha", "nfs-ganesha-ceph", *COMPUTE_PACKAGES.split()])
+    if stamp.exists() and stamp.read_text() == packages:
         return
-    bootstrap(suite, root, ",".join([PACKAGES, "swtpm-tools", *COMPUTE_PACKAGES.split()]))
+    bootstrap(suite, root, packages)
     sh(f"""cd {COMPUTE_ROOT}; cp -a --parents root/.ssh root/my-cluster etc/ssh/ssh_host_* etc/machine-id etc/systemd/network \\
             etc/systemd/system/systemd-udevd*.d etc/libvirt/qemu.conf {root}
         cd {root}; rm -f var/lib/dbus/machine-id; chroot . systemctl enable systemd-networkd
         chroot . systemctl mask timers.target getty.target systemd-logind systemd-networkd-wait-online e2scrub_reap""")
-    write(root / "etc/lab", "")
+    write(stamp, packages)
 
 
 def enter(downloads, has_compute_hosts, suites=()):
@@ -146,6 +148,8 @@ class Disk:
 
 
 class Host:
+    line_seconds = 900
+
     def __init__(self, name, suite=None):
         self.name, self.dir, self.process = name, WORK / name, None
         self.root, self.is_compute = self.dir / "root", name.startswith(("compute", "host"))
@@ -238,7 +242,8 @@ class Host:
 
     def start(self, line):
         """Starts a shell line in the working folder. Its stdout and stderr come as one."""
-        words = ["nsenter", "-t", self.pid, "-m", "-u", "-i", "-n", "-p", *ENV, "timeout", "900", "bash", "-ec", f"cd /root/my-cluster; {line}"]
+        words = ["nsenter", "-t", self.pid, "-m", "-u", "-i", "-n", "-p", *ENV, "timeout", str(self.line_seconds)]
+        words += ["bash", "-ec", f"cd /root/my-cluster; {line}"]
         return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def answer(self, line):

@@ -26,8 +26,8 @@ SECONDS = 1200
 SLOW_MACHINE = "no_timer_check cryptomgr.notests mitigations=off init_on_alloc=0 systemd.default_timeout_start_sec=600"
 BASE = [*PACKAGES.split(","), "linux-image-amd64", "apparmor", "nftables", "needrestart", "smartmontools", "wget", "e2fsprogs"]
 SERVICES = [*COMPUTE_PACKAGES.split(), "swtpm-tools", "nfs-ganesha", "nfs-ganesha-ceph", "tcpdump"]
-# What `upgrade_debian` installs again. Their scripts restart systemd, libvirt and the firewall.
-UPDATES = "libc6 systemd nftables libvirt-daemon-system"
+# What `upgrade_debian` installs again beside libc, if the machine has it. Their scripts restart systemd, libvirt and the firewall.
+UPDATES = "systemd nftables libvirt-daemon-system"
 REPOSITORY_URL = "http://10.77.0.254:8000"
 APT = "DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=a apt-get -qq --no-install-recommends"
 
@@ -78,7 +78,8 @@ class System:
         bootstrap(self.suite, root, packages)
 
         apt = "chroot . apt-get -qq -oAcquire::Check-Valid-Until=false"
-        sh(f"""cd {root}; {apt} update; {apt} download {UPDATES}; mkdir srv/updates; mv *.deb srv/updates
+        updates = " ".join(name for name in UPDATES.split() if (root / f"var/lib/dpkg/info/{name}.list").exists())
+        sh(f"""cd {root}; {apt} update; {apt} download libc6 {updates}; mkdir srv/updates; mv *.deb srv/updates
             rm -rf etc/apt/sources.list var/lib/apt/lists/* var/lib/dbus/machine-id
             chroot . systemctl enable systemd-networkd nftables; touch etc/.updated var/.updated
             cp -L vmlinuz initrd.img ..; rm -f ../system.raw; mke2fs -q -t ext4 -d . ../system.raw 12G""")
@@ -258,6 +259,9 @@ class Room:
             machine.power_on()
 
         containers = self.lab.add(*(name for name in names if name not in self.systems))
+        for container in containers:
+            # Its commands wait for the machines.
+            container.line_seconds = 2 * SECONDS
         for machine in machines:
             machine.await_boot()
         return sorted(machines + containers, key=lambda host: names.index(host.name))

@@ -1,4 +1,4 @@
-"""One machine with every role, and a real client for each. The workstation is a container."""
+"""One host with every role, and a real client for each. The workstation is a container."""
 
 import json
 import os
@@ -8,49 +8,51 @@ import sys
 import time
 
 from cloudlab import INITIAL, Cloud
-from lab import WORK, Host, Lab, sh, until, write
+from lab import WORK, Host, Lab, boot, sh, shut_down, until, write
 from machines import APT, SECONDS, Machine, Room, System
-from storagelab import spread_over_osds
 
 # Longer than systemd waits for the network.
 LATE_SECONDS = 130
 # The lab's processors are slow and shared, which is not the cluster's doing.
 SLOW_HOST = ["MON_SLOW", "OSD_SLOW_DISK"]
+# Hundreds of idle PGs would use up an emulated processor. Release 0.5 has no room for those of all roles on three OSDs.
+FEW_PGS = "osd_pool_default_pg_num = 2\nosd_pool_default_pg_autoscale_mode = off\n"
 
 
 def all_roles(workstation: Host) -> list[str]:
     """The program names them when it refuses another."""
     write(workstation.root / "root/my-cluster/probe.toml", '[hosts.probe]\nroles = ["none"]\n')
-    said = workstation("loligo deploy check probe.toml", code=1)
+    said = workstation("loligo deploy check probe.toml", code=2)
     return re.findall(r"`(\w+)`", said.split("expected one of")[1])
 
 
 class Site(Cloud):
-    def __init__(self, room: Room, needs_rule: bool = False) -> None:
+    def __init__(self, room: Room, conf: str = "") -> None:
         self.admin, self.machine = room.add("ceph1", "host1")
         self.hosts = {self.machine.name: self.machine}
         self.folder = self.admin.root / "root/my-cluster"
         self.options = {}
+        self.has_kvm = isinstance(self.machine, Machine)
         self.roles = all_roles(self.admin)
         shutil.copy(os.environ["GUEST_DISK"], WORK / "shared/tiny.raw")
 
-        if needs_rule:
-            spread_over_osds(self.admin, size=2, monitor=self.machine)
-        else:
-            write(self.folder / "ceph.conf", "[global]\nosd_journal_size = 128\nosd_memory_target = 256M\n")
+        write(self.folder / "ceph.conf", f"[global]\nosd_journal_size = 128\nosd_memory_target = 256M\n{conf}")
         self.apply()
 
+        self.admin("cp ceph.conf ceph.client.admin.keyring /etc/ceph")
         for code in SLOW_HOST:
             self.admin(f"ceph health mute {code} --sticky")
 
     def describe(self) -> str:
+        disks = [self.machine.drive(1), self.machine.drive(2)] if self.has_kvm else ["sdb", "sdc", "sdd"]
         return f"""dashboard = true
             mirroring = true
             iscsi_pools = ["data"]
             {INITIAL}
             [hosts.{self.machine.name}]
             roles = {json.dumps(self.roles)}
-            osds = {json.dumps([self.machine.drive(1), self.machine.drive(2)])}
+            osds = {json.dumps(disks)}
+            hypervisor = "{"kvm" if self.has_kvm else "qemu"}"
             bridges = {{ public = "br-public" }}
             """
 
@@ -105,13 +107,13 @@ class Administrator(Client):
 
 
 class FileSystem(Client):
-    MOUNT = "import cephfs; fs = cephfs.LibCephFS(); fs.conf_read_file('{0}/ceph.conf'); fs.conf_parse_env(); fs.mount()"
+    MOUNT = "import cephfs; fs = cephfs.LibCephFS(dict(keyring='ceph.client.admin.keyring'), 'ceph.conf'); fs.mount()"
 
     def set_up(self):
         self.site.admin("ceph fs volume create cephfs")
 
     def run(self, code):
-        return self.site.stock(f'timeout 600 {sys.executable} -c "{self.MOUNT.format(self.site.folder)}; {code}; fs.shutdown()"')
+        return sh(f'cd {self.site.folder}; timeout 600 {sys.executable} -c "{self.MOUNT}; {code}; fs.shutdown()"')
 
     def write(self, number):
         self.run(f"fd = fs.open('/file{number}', 'w', 0o644); fs.write(fd, b'{number}', 0); fs.fsync(fd, 0)")
@@ -187,7 +189,7 @@ class Server(Client):
         self.guest = self.site.create("one", self.site.machine.name)
         self.guest.CONNECT_SECONDS = 100
         self.guest.await_ssh(SECONDS)
-        assert self.guest.qemu().query("query-kvm")["enabled"]
+        assert self.guest.qemu().query("query-kvm")["enabled"] == self.site.has_kvm
 
     def write(self, number):
         self.guest(f"echo {number} >/file{number}; sync")
@@ -229,29 +231,32 @@ class Visitors:
             numbers = self.written[role]
 
             assert [client.read(number) for number in numbers] == list(map(str, numbers)), role
+            client.write(len(numbers) + 1)
             numbers.append(len(numbers) + 1)
-            client.write(numbers[-1])
             assert client.read(numbers[-1]) == str(numbers[-1]), role
             print(f"  {time.monotonic() - self.began:5.0f} s  {role} serves {occasion}", flush=True)
 
 
-def services(machine: Machine) -> dict[str, dict[str, str]]:
+def services(machine: Host) -> dict[str, dict[str, str]]:
     """The package's services that systemd knows, and their properties."""
     said = machine("systemctl show -p Id,Type,ActiveState,MainPID,NRestarts 'ceph-*.service' 'loligo-*.service'")
     found = [dict(line.split("=", 1) for line in block.splitlines()) for block in said.split("\n\n")]
     return {service.pop("Id"): service for service in found}
 
 
-def check_machine(site: Site) -> None:
+def check_daemons(site: Site) -> None:
     """Each daemon that the package has a unit for runs, also those that are no role."""
+    site.await_health()
     machine = site.machine
     running = {re.sub("@.*", "@.service", name) for name, state in services(machine).items() if state["ActiveState"] == "active"}
     daemons = machine("dpkg -L loligo | grep '^/.*[.]service$' | xargs grep -L Type=oneshot | xargs -n1 basename").split()
     assert set(daemons) <= running, f"{set(daemons) - running} do not run"
 
-    assert machine("systemctl list-units --failed --no-legend") == ""
-    machine.check_apparmor()
-    site.await_health()
+
+def check_machine(site: Site) -> None:
+    check_daemons(site)
+    assert site.machine("systemctl list-units --failed --no-legend") == ""
+    site.machine.check_apparmor()
 
 
 def boot_before_the_switch(site: Site) -> None:
@@ -269,10 +274,10 @@ def boot_before_the_switch(site: Site) -> None:
     machine("systemctl reset-failed systemd-networkd-wait-online")
 
 
-def install(lab: Lab, system: System) -> None:
+def install_on_machine(lab: Lab, system: System) -> None:
     """The installation, Debian's updates, and a reboot."""
     with Room(lab, drives=2, host1=system) as room:
-        site = Site(room)
+        site = Site(room, f"{FEW_PGS}osd_pool_default_size = 2\n")
         visitors = Visitors(site)
         visitors.visit("after the installation")
         check_machine(site)
@@ -290,14 +295,28 @@ def install(lab: Lab, system: System) -> None:
         check_machine(site)
 
 
-def upgrade(lab: Lab, system: System) -> None:
-    """From the last release's package, by the steps of docs/operate/upgrades.md."""
+def install_in_container(lab: Lab) -> None:
+    """The installation and a reboot, in a tenth of a machine's time."""
+    with Room(lab) as room:
+        site = Site(room)
+        visitors = Visitors(site)
+        visitors.visit("after the installation")
+        check_daemons(site)
+
+        shut_down(site.machine)
+        boot(site.machine)
+        check_daemons(site)
+        visitors.visit("after a reboot")
+
+
+def upgrade(lab: Lab) -> None:
+    """From the last release's package, by the steps of docs/operate/upgrades.md. The host is a container."""
     version = re.search(r"\d+\.\d+\.\d+", sh('"$LAST_RELEASED" --version'))[0]
-    with Room(lab, drives=2, package=f"loligo={version}*", host1=system) as room:
-        site = Site(room, needs_rule=True)
+    with Room(lab, package=f"loligo={version}*") as room:
+        site = Site(room, f"{FEW_PGS}osd_crush_chooseleaf_type = 0\n")
         visitors = Visitors(site)
         # The NFS server of 0.5 does not start on Debian 13.
-        has_nfs = (version, system.suite) != ("0.5.0", "trixie")
+        has_nfs = (version, lab.suite) != ("0.5.0", "trixie")
         visitors.visit(f"with {version}", without=() if has_nfs else ("nfs",))
         guest = visitors.clients["compute"].guest
         before = guest.identity()
@@ -311,4 +330,4 @@ def upgrade(lab: Lab, system: System) -> None:
 
         visitors.visit("after the upgrade")
         assert guest.identity() == before, "the guest has restarted"
-        check_machine(site)
+        check_daemons(site)

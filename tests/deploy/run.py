@@ -5,8 +5,8 @@ The short form installs nothing from Debian on the hosts, so it has no stock MDS
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 The long form needs the folder of the client library in CLIENT_LIB, the guests' disk in GUEST_DISK,
 and Debian's kernel in GUEST_KERNEL.
-`debian13` and the stories `machine_*` need an apt repository in REPOSITORY.
-`released_cloud` needs the program of release 0.2 in RELEASED, and `soak`, `released_upgrade` and `machine_upgrade*`
+`debian13` and the stories `machine_*` and `package_*` need an apt repository in REPOSITORY.
+`released_cloud` needs the program of release 0.2 in RELEASED, and `soak`, `released_upgrade` and `package_upgrade*`
 that of the last release in LAST_RELEASED.
 """
 import importlib, json, os, re, subprocess, sys, time

@@ -119,16 +119,17 @@ fn lab(args: &mut Vec<String>) -> anyhow::Result<Command> {
             packages::ensure(&["tpm2-tools"])?;
         }
 
-        if is_family_selected(args, "machine_") {
+        let has_room = is_family_selected(args, "package_") || is_family_selected(args, "machine_");
+        if has_room {
             packages::ensure(&["curl", "libnfs-utils", "python3-cephfs"])?;
         }
 
-        if is_selected(args, "debian13") || is_family_selected(args, "machine_") {
+        if has_room || is_selected(args, "debian13") {
             let package = pack_into(LAB_PACKAGES, &program, Some(&library), None)?;
             script.env("REPOSITORY", repository::build(&package, None)?);
         }
 
-        if is_family_selected(args, "machine_upgrade") {
+        if is_family_selected(args, "package_upgrade") {
             let release = releases::find("last")?.context("there is no release")?;
             let released = build::released(&release.commit, build::Profile::Dev)?;
             repository::build(&pack_into(LAB_PACKAGES, &released, None, None)?, None)?;

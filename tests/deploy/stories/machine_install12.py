@@ -10,4 +10,4 @@ fetch = DEBIAN_12.build
 
 
 def story(lab: Lab) -> None:
-    roles.install(lab, DEBIAN_12)
+    roles.install_on_machine(lab, DEBIAN_12)

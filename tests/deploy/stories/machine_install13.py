@@ -10,4 +10,4 @@ fetch = DEBIAN_13.build
 
 
 def story(lab: Lab) -> None:
-    roles.install(lab, DEBIAN_13)
+    roles.install_on_machine(lab, DEBIAN_13)

@@ -4,6 +4,7 @@ Then the operator purges Ceph's packages, reuses its disk, takes Debian's update
 """
 # runs-alone
 
+import time
 import uuid
 
 from lab import Host, Lab, sh, until, write
@@ -63,7 +64,7 @@ def await_clean(workstation: Host, osds: int) -> None:
         states = [pgs["state_name"] for pgs in status["pgmap"]["pgs_by_state"]]
         return status["osdmap"]["num_up_osds"] == osds and states == ["active+clean"]
 
-    until(f"{osds} OSDs are up, and all PGs clean", is_clean, SECONDS)
+    until(f"{osds} OSDs are up, and all PGs clean", lambda: is_clean() or time.sleep(2), SECONDS)
     sh(f"{stock_rbd(workstation)} export --no-progress data/data - | cmp - {workstation.root}/root/my-cluster/data")
 
 
