@@ -41,6 +41,7 @@ fn a_sound_file_passes_without_the_files_that_apply_makes() {
 fn check_and_apply_name_each_fault() {
     let openid = "[openid]\nissuer = 'https://id'\nclient_id = 'c'\nclient_secret_file = 'secret'";
     let far = "[backends.far]\nrbd_ceph_conf = 'far.conf'\nrbd_keyring_conf = 'far.keyring'";
+    let compute = |name| format!("[hosts.{name}]\nroles = ['compute']\ntunnel_address = '10.0.0.1'\n");
     for (tables, expected) in [
         ("tls = yes", "line 1"),
         ("dashbord = true", "unknown field `dashbord`"),
@@ -55,6 +56,7 @@ fn check_and_apply_name_each_fault() {
         (openid, "secret is missing"),
         (&openid.replace("'secret'", "'two-lines'"), "client_secret is not one line"),
         (far, "far.keyring is missing"),
+        (&(compute("b") + &compute("c")), "b and c have the same tunnel_address"),
     ] {
         let dir = folder(tables, &[("blank", "\n"), ("two-lines", "hunter2\nhunter3\n")]);
         for line in ["check", "apply cluster.toml"] {
@@ -105,6 +107,26 @@ fn acme_is_checked_with_its_files_and_the_roles() {
         assert_eq!(run.code, Some(2), "{lines}: {run:?}");
         assert!(run.stderr.contains(expected), "{lines}: {run:?}");
         assert!(!run.stderr.contains("hunter"), "{lines}: {run:?}");
+    }
+}
+
+#[test]
+fn a_file_that_would_work_badly_gets_a_warning() {
+    let network = "public_network = '10.0.0.0/24'";
+    let three = "hosts.b.roles = ['mon', 'cloud']\nhosts.c.roles = ['mon', 'cloud']";
+    let two_nodes = "hosts.b.roles = ['mon', 'cloud']\nhosts.c.roles = ['mon']";
+    for (tables, expected) in [
+        ("[hosts.b]\nroles = ['mon']".to_owned(), "two monitors"),
+        (format!("cloud_address = '10.0.0.9'\n{two_nodes}"), "two cloud nodes"),
+        (three.to_owned(), "no cloud_address"),
+        (format!("{network}\ncloud_address = '10.0.1.9'\n{three}"), "outside public_network"),
+        (format!("{network}\ncloud_address = '10.0.0.255'\n{three}"), "last address"),
+        (SCHEDULE.replace("'cloud'", "'server:web'") + "when = 'daily'", "server:web selects by id"),
+    ] {
+        let run = deploy(&folder(&tables, &[]), "check");
+        assert_eq!(run.code, Some(0), "{tables}: {run:?}");
+        assert!(run.stdout.starts_with("warning: cluster.toml: "), "{tables}: {run:?}");
+        assert!(run.stdout.contains(expected), "{tables}: {run:?}");
     }
 }
 
