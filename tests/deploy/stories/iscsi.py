@@ -8,7 +8,6 @@ import re
 import time
 
 from cloudlab import Cloud
-from emulator import track_all_writes
 from lab import until
 from stories.migration import WRITER, stop_writer
 
@@ -22,7 +21,6 @@ class Site:
 
     def __init__(self, lab):
         self.cloud = cloud = Cloud(lab, members=1)
-        track_all_writes(cloud.hosts.values())
         self.volumes, self.gateway = f"/volume/v3/{cloud.api.project}/volumes", cloud.admin
         self.gateway(f"""ceph osd pool create iscsi 4; rbd pool init iscsi; umask 077
             ceph auth get-or-create client.iscsi mon 'profile rbd' osd '{OSD_CAPS}' -o {KEYRING}

@@ -12,7 +12,6 @@ import shutil
 import time
 
 from cloudlab import STORAGE_HOSTS, Cloud
-from emulator import track_all_writes
 from lab import WORK, Disk, sh, until, write
 from soak import faults, loads, logs, pg_logs
 from soak.growth import Growth, count_heaps
@@ -63,7 +62,6 @@ class Site(Cloud):
         sh(f'strip -o {WORK}/shared/released "{os.environ["LAST_RELEASED"]}"')
         super().__init__(lab, program="/lab/released")
         self.storage, self.folder = [self.hosts[name] for name in STORAGE_HOSTS], WORK / "client"
-        track_all_writes(self.hosts.values())
         self.admin(POOLS)
         shutil.copytree(self.admin.root / "root/my-cluster", self.folder)
         self.guests = dict(zip("ab", self.boot(a="compute1", b="compute2"), strict=True))

@@ -20,7 +20,6 @@ import time
 
 from cloudlab import NETWORK, SERVERS, SSH_KEY, STORAGE_HOSTS, Cloud, Guest
 from emulated import SECONDS, Emulated
-from emulator import track_all_writes
 from lab import WORK, sh, until, write
 from stories.migration import check_echo
 
@@ -87,7 +86,6 @@ class VlanCloud(Cloud):
         shutil.copy(os.environ["GUEST_DISK"], WORK / "shared/tiny.raw")
         self.apply(ranges=[[200, 209]])
         self.apply(ranges=[[OTHER, OTHER]])
-        track_all_writes(self.hosts.values())
         for name, files in [("compute1", BRIDGE), ("compute2", BOND)]:
             for file, text in files.items():
                 write(self.hosts[name].root / "etc/systemd/network" / file, text)
