@@ -138,6 +138,8 @@ class Machine(Host):
         for file, text in NETWORK.items():
             write(root / f"etc/systemd/network/10-{file}", text.format(address=self.address))
 
+        # As `deploy` does when it installs Ganesha itself.
+        (root / "etc/systemd/system/nfs-ganesha.service").symlink_to("/dev/null")
         sh(f"umount {root}")
 
     def drive(self, number: int) -> str:
