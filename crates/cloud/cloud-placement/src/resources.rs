@@ -1,6 +1,5 @@
 //! Classes of resources, what a host has of each, and what a server takes.
 
-use cloud_compute::VCPU_RATIO;
 use cloud_state::compute::{Host, Used};
 use http_core::Fault;
 use serde_json::{Map, Value, json};
@@ -24,8 +23,8 @@ pub const TRAITS: &[&str] = &[
 pub fn inventory(h: &Host, class: &str) -> Option<(u64, u64, f64)> {
     let f = h.facts.as_ref()?;
     let (total, reserved, ratio) = match class {
-        "VCPU" => (f.vcpus.into(), h.reserved.cpus.into(), f64::from(VCPU_RATIO)),
-        "MEMORY_MB" => (f.memory_mib, h.reserved.memory_mib, 1.0),
+        "VCPU" => (f.vcpus.into(), h.reserved.cpus.into(), h.ratios.cpu_allocation_ratio.into()),
+        "MEMORY_MB" => (f.memory_mib, h.reserved.memory_mib, h.ratios.ram_allocation_ratio.into()),
         // (Disks are thin, and in a cluster that all hosts share: how full it is, only Ceph knows.)
         "DISK_GB" => (f.disk_gib, 0, 16.0),
         _ => return None,

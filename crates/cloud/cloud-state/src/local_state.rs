@@ -2,7 +2,7 @@
 //! replicated, and a restart forgets the memory.
 
 use crate::announced::Announced;
-use crate::compute::{GuestLoads, Hosts};
+use crate::compute::{Hosts, LoadReports};
 use crate::feed::Generations;
 use crate::identity::{Logins, PasswordRules, Provider};
 use crate::image::ImageOptions;
@@ -115,8 +115,8 @@ pub struct LocalState {
     pub logins: Logins,
     /// Hosts' last heartbeats, and the pending queries to them.
     pub hosts: Hosts,
-    /// At the leader: how busy the guests are.
-    pub guest_loads: GuestLoads,
+    /// At the leader: how busy guests and hosts are.
+    pub loads: LoadReports,
     /// Those of the committed state.
     pub generations: Generations,
     /// Parts of hosts' plans.
@@ -143,7 +143,7 @@ impl LocalState {
             secrets,
             logins: Logins::new(key),
             hosts: Hosts::default(),
-            guest_loads: GuestLoads::default(),
+            loads: LoadReports::default(),
             generations: Generations::default(),
             plans: PlanCache::default(),
             members: View::new(own),

@@ -5,7 +5,7 @@ use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
 use crate::directory::cli::DirectoryCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
-use crate::host_settings::{CpuCommand, Reserve};
+use crate::host_settings::{CpuCommand, Overcommit, Reserve};
 use crate::invitations::{Claim, Invitation};
 use crate::join_file::{Access, JoinFile};
 use crate::random::random;
@@ -65,7 +65,7 @@ enum Command {
     /// Set or remove the virtual IP address, which moves to the member that leads
     #[command(subcommand)]
     Address(AddressCommand),
-    /// Empty a compute host for maintenance, bring it back, or reserve capacity on it
+    /// Empty a compute host for maintenance, bring it back, or set the capacity that it offers
     #[command(subcommand)]
     Host(HostCommand),
     /// Even out the compute hosts by live migrations, once or automatically
@@ -191,6 +191,8 @@ enum HostCommand {
     },
     /// Show or set the memory and processors that a host keeps from its servers
     Reserve(Reserve),
+    /// Show or set how many times a host gives out its processors and memory
+    Overcommit(Overcommit),
 }
 
 /// Runs a subcommand.
@@ -207,6 +209,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         Command::Host(HostCommand::Drain { name, output }) => hosts::drain(&member()?, &name, output),
         Command::Host(HostCommand::Enable { name, drained }) => hosts::enable(&member()?, &name, drained),
         Command::Host(HostCommand::Reserve(command)) => command.run(&member()?),
+        Command::Host(HostCommand::Overcommit(command)) => command.run(&member()?),
         Command::Rebalance(command) => command.run(&member()?),
         Command::Cpu(command) => command.run(&member()?),
         Command::Backend(command) => command.run(&dir),

@@ -1,4 +1,4 @@
-//! The operator's settings for compute hosts: `loligo cloud cpu` and `loligo cloud host reserve`.
+//! The operator's settings for compute hosts: `loligo cloud cpu`, `host reserve` and `host overcommit`.
 
 use crate::admin::{Operation, call};
 use anyhow::bail;
@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use cloud_core::compute::{HostSettings, HostsReport};
 use cmdline::Output;
 use host_state::cpu::{CpuChoice, CpuReport};
+use host_state::ratio::Ratio;
 use runtime::say;
 use serde_json::json;
 use std::path::Path;
@@ -103,5 +104,43 @@ impl Reserve {
         }
 
         output.document(&json!({"host": name, "reserved": reserved, "is_overcommitted": is_overcommitted}))
+    }
+}
+
+#[derive(Args)]
+pub struct Overcommit {
+    /// The compute host
+    name: String,
+    /// vCPUs for each processor that is not reserved; 4 at first
+    #[arg(long, value_name = "RATIO")]
+    cpu_allocation_ratio: Option<Ratio>,
+    /// The same for memory; 1 at first. Above 1, guests are killed if together they use more than there is
+    #[arg(long, value_name = "RATIO")]
+    ram_allocation_ratio: Option<Ratio>,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Overcommit {
+    pub fn run(self, dir: &Path) -> anyhow::Result<()> {
+        let Overcommit { name, cpu_allocation_ratio: cpu, ram_allocation_ratio: ram, output } = self;
+        let report = call(dir, &Operation::Hosts(HostSettings::Overcommit { host: name.clone(), cpu, ram }))?;
+        let HostsReport::Ratios { ratios, vcpus, memory_mib, is_overfull } = report else {
+            bail!("the member answers {report:?}");
+        };
+
+        let cpu = ratios.cpu_allocation_ratio;
+        let ram = ratios.ram_allocation_ratio;
+        output
+            .line(&format!("{name} offers {vcpus} vCPUs (ratio {cpu}) and {memory_mib} MiB (ratio {ram})"))?;
+        if is_overfull {
+            output
+                .line(&format!("warning: the servers of {name} take more than it offers: move some away"))?;
+        }
+
+        output.document(&json!({
+            "host": name, "cpu_allocation_ratio": cpu, "ram_allocation_ratio": ram, "vcpus": vcpus,
+            "memory_mib": memory_mib, "is_overfull": is_overfull,
+        }))
     }
 }

@@ -12,10 +12,15 @@ use uuid::Uuid;
 /// of that size.
 pub const REPLY_BYTES: usize = 100 << 10;
 
-/// Memory in MiB, out of `/proc/meminfo`.
-fn memory_mib(text: &str) -> Option<u64> {
-    let line = text.lines().find_map(|l| l.strip_prefix("MemTotal:"))?;
+/// A line of `/proc/meminfo`, in MiB.
+fn meminfo_mib(text: &str, name: &str) -> Option<u64> {
+    let line = text.lines().find_map(|l| l.strip_prefix(name))?;
     Some(line.split_whitespace().next()?.parse::<u64>().ok()? / 1024)
+}
+
+/// The memory that programs could still get without swapping.
+pub fn available_mib() -> Option<u64> {
+    meminfo_mib(&std::fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")
 }
 
 /// This host, for the cloud.
@@ -24,7 +29,7 @@ pub fn facts() -> Facts {
     let vcpus = std::thread::available_parallelism().map_or(1, |n| u32::try_from(n.get()).unwrap_or(1));
     Facts {
         vcpus,
-        memory_mib: memory_mib(&text).unwrap_or(0),
+        memory_mib: meminfo_mib(&text, "MemTotal:").unwrap_or(0),
         hypervisor: "QEMU".to_owned(),
         cpu: json!({"arch": std::env::consts::ARCH, "topology": {"sockets": 1, "cores": vcpus, "threads": 1}}),
         ..Facts::default()
@@ -128,6 +133,6 @@ mod tests {
             assert!((96..=102).contains(&json.len()), "{json}");
         }
 
-        assert_eq!(memory_mib("MemFree: 1 kB\nMemTotal:       2048 kB\n"), Some(2));
+        assert_eq!(meminfo_mib("MemFree: 1 kB\nMemTotal:       2048 kB\n", "MemTotal:"), Some(2));
     }
 }

@@ -1,5 +1,5 @@
 //! Samples each guest's counters into a file of its server, for the web page's graphs, and tells the cloud
-//! how busy the guests are.
+//! how busy the guests are, and how much memory is left.
 
 use crate::answers::Waiter;
 use crate::cloud::Cloud;
@@ -63,8 +63,8 @@ pub async fn record(
         }
 
         // The next round brings newer loads, and the heartbeat tells of a cloud that does not answer.
-        if reports_load.get() && !loads.is_empty() {
-            let load = HostLoad { guests: loads };
+        if reports_load.get() {
+            let load = HostLoad { guests: loads, available_mib: crate::host::available_mib() };
             drop(timeout(REPORT_TIMEOUT, cloud.post("/load", &serde_json::json!(load))).await);
         }
     }

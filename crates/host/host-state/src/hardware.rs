@@ -82,6 +82,9 @@ pub struct Hardware {
     /// The device by which the guest's kernel reports a panic. From format level 5 on.
     #[serde(skip_serializing_if = "is_default")]
     pub pvpanic: bool,
+    /// The guest hands its free memory back to the host. From format level 5 on.
+    #[serde(skip_serializing_if = "is_default")]
+    pub free_page_reporting: bool,
     /// The channel of QEMU's guest agent.
     pub guest_agent: bool,
     /// The model of a TPM 2.0. From format level 3 on.
@@ -114,6 +117,7 @@ impl Default for Hardware {
             rng_rate: None,
             watchdog: None,
             pvpanic: false,
+            free_page_reporting: false,
             guest_agent: false,
             tpm: None,
             shutdown_seconds: 60,

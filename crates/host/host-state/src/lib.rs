@@ -18,6 +18,7 @@ pub mod incarnation;
 pub mod metadata;
 pub mod migration;
 pub mod peer;
+pub mod ratio;
 pub mod record;
 pub mod restart;
 pub mod sequence;

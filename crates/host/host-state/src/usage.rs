@@ -24,6 +24,9 @@ pub type CpuLoads = BTreeMap<String, u32>;
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostLoad {
     pub guests: CpuLoads,
+    /// Linux's `MemAvailable`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub available_mib: Option<u64>,
 }
 
 /// Gives the load of one guest.

@@ -4,6 +4,7 @@ use crate::conf::Conf;
 use crate::facts::{ConfigEntry, Host};
 use crate::spec::{HostSpec, Role};
 use crate::step::Daemon;
+use host_state::ratio::Ratio;
 use serde::{Deserialize, Serialize};
 
 /// The option that sizes an OSD, and the one that sizes an MDS.
@@ -27,6 +28,20 @@ pub struct Reservation {
     pub cpus: u32,
     /// The file names one of the two. So the command fails if the cloud cannot take it.
     pub is_explicit: bool,
+    /// The ratios that the file names.
+    #[serde(default)]
+    pub cpu_allocation_ratio: Option<Ratio>,
+    #[serde(default)]
+    pub ram_allocation_ratio: Option<Ratio>,
+}
+
+impl Reservation {
+    /// Its ratios as flags of `loligo cloud host overcommit`.
+    pub fn ratio_flags(&self) -> Vec<String> {
+        let cpu = self.cpu_allocation_ratio.map(|ratio| format!("--cpu-allocation-ratio={ratio}"));
+        let ram = self.ram_allocation_ratio.map(|ratio| format!("--ram-allocation-ratio={ratio}"));
+        cpu.into_iter().chain(ram).collect()
+    }
 }
 
 /// The sources of a daemon's options.
@@ -139,6 +154,8 @@ pub fn reservation(
         memory_mib: spec.reserved_host_memory_mb.unwrap_or(memory_mib.min(memory_max)),
         cpus: spec.reserved_host_cpus.unwrap_or(cpus.min(cpus_max)),
         is_explicit: spec.reserved_host_memory_mb.is_some() || spec.reserved_host_cpus.is_some(),
+        cpu_allocation_ratio: spec.cpu_allocation_ratio,
+        ram_allocation_ratio: spec.ram_allocation_ratio,
     };
     (reservation, warnings)
 }

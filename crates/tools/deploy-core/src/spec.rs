@@ -15,6 +15,7 @@ use crate::text;
 use crate::vlans::VlanRanges;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use host_state::cpu::BadCpuChoice;
+use host_state::ratio::Ratio;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,6 +93,11 @@ pub struct HostSpec {
     pub reserved_host_memory_mb: Option<u64>,
     /// The processors that servers may not use. [default: what the host's daemons need]
     pub reserved_host_cpus: Option<u32>,
+    /// The vCPUs that the host offers for each processor that is not reserved. Removing the key leaves the
+    /// ratio as it is. [default: 4]
+    pub cpu_allocation_ratio: Option<Ratio>,
+    /// The same for memory. See `docs/cloud/memory.md`. [default: 1]
+    pub ram_allocation_ratio: Option<Ratio>,
 }
 
 impl HostSpec {
@@ -413,6 +419,11 @@ impl Spec {
         let reserves = host.reserved_host_memory_mb.is_some() || host.reserved_host_cpus.is_some();
         if reserves && !host.roles.contains(&Role::Compute) {
             return Err(format!("{name} reserves memory or processors, but lacks the role \"compute\""));
+        }
+
+        let has_ratio = host.cpu_allocation_ratio.is_some() || host.ram_allocation_ratio.is_some();
+        if has_ratio && !host.roles.contains(&Role::Compute) {
+            return Err(format!("{name} has an allocation ratio, but lacks the role \"compute\""));
         }
 
         if host.console_address.is_some() && self.consoles == Some(false) {

@@ -460,8 +460,11 @@ impl fmt::Display for Step {
             Step::FetchLogin => write!(f, "fetch the cloud's login"),
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
             Step::Reserve(all) => {
-                let one =
-                    |r: &Reservation| format!("{} MiB and {} processors of {}", r.memory_mib, r.cpus, r.host);
+                let one = |r: &Reservation| {
+                    let text = format!("{} MiB and {} processors of {}", r.memory_mib, r.cpus, r.host);
+                    let flags = r.ratio_flags();
+                    if flags.is_empty() { text } else { format!("{text} ({})", flags.join(" ")) }
+                };
                 write!(f, "reserve {}", all.iter().map(one).collect::<Vec<_>>().join(", "))
             }
             Step::ChooseCpu(Some(choice), _) => write!(f, "give guests the CPU model {choice}"),

@@ -77,6 +77,7 @@ request! {
     pub struct ReportLoad: Open {
         /// Millicores, by the servers' ids.
         guests: MapOf<Text<1, 255>, Count<0>, 10_000>,
+        available_mib: Option<Count<0>>,
     }
 }
 

@@ -3,8 +3,9 @@
 use super::cpu;
 use crate::hosts::scheduler;
 use cloud_state::State;
-use cloud_state::compute::{Host, Reserved};
+use cloud_state::compute::{AllocationRatios, Host, Reserved};
 use host_state::cpu::{CpuChoice, CpuReport};
+use host_state::ratio::Ratio;
 use http_core::Fault;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,8 @@ pub enum HostSettings {
         /// Nova's `reserved_host_cpus`.
         cpus: Option<u32>,
     },
+    /// Sets a host's allocation ratios. One without a value stays as it is.
+    Overcommit { host: String, cpu: Option<Ratio>, ram: Option<Ratio> },
 }
 
 /// The result of [`HostSettings`].
@@ -38,6 +41,15 @@ pub enum HostsReport {
         /// Its servers take more than is left. They stay, and it gets no more.
         is_overcommitted: bool,
     },
+    /// Of [`HostSettings::Overcommit`].
+    Ratios {
+        ratios: AllocationRatios,
+        /// What the host offers with them.
+        vcpus: u32,
+        memory_mib: u64,
+        /// Its servers take more than that. They stay, and it gets no more.
+        is_overfull: bool,
+    },
 }
 
 impl HostSettings {
@@ -45,6 +57,9 @@ impl HostSettings {
     pub fn apply(self, state: &mut State) -> Result<HostsReport, Fault> {
         if let HostSettings::Reserve { host, memory_mib, cpus } = self {
             return reserve(state, &host, memory_mib, cpus);
+        }
+        if let HostSettings::Overcommit { host, cpu, ram } = self {
+            return overcommit(state, &host, cpu, ram);
         }
 
         state.check_level(CloudLevel::V3, cpu::FEATURE)?;
@@ -62,8 +77,7 @@ fn reserve(
     memory_mib: Option<u64>,
     cpus: Option<u32>,
 ) -> Result<HostsReport, Fault> {
-    let old = state.compute.hosts.get(name).cloned();
-    let old = old.ok_or_else(|| Fault::not_found(format!("There is no host {name}.")))?;
+    let old = find(state, name)?;
     let reserved = Reserved {
         memory_mib: memory_mib.unwrap_or(old.reserved.memory_mib),
         cpus: cpus.unwrap_or(old.reserved.cpus),
@@ -85,8 +99,44 @@ fn reserve(
         state.compute.hosts.put(host.clone());
     }
 
+    Ok(HostsReport::Reserved { reserved, is_overcommitted: is_overfull(state, &host) })
+}
+
+fn overcommit(
+    state: &mut State,
+    name: &str,
+    cpu: Option<Ratio>,
+    ram: Option<Ratio>,
+) -> Result<HostsReport, Fault> {
+    let mut host = find(state, name)?;
+    let ratios = AllocationRatios {
+        cpu_allocation_ratio: cpu.unwrap_or(host.ratios.cpu_allocation_ratio),
+        ram_allocation_ratio: ram.unwrap_or(host.ratios.ram_allocation_ratio),
+    };
+
+    if ratios != host.ratios {
+        state.check_level(CloudLevel::V5, "allocation ratios")?;
+        host.ratios = ratios;
+        host.generation += 1;
+        state.compute.hosts.put(host.clone());
+    }
+
     let capacity = scheduler::capacity(&host);
-    let used = scheduler::used(&state.compute, name);
-    let is_overcommitted = used.ram_mib > capacity.ram_mib || used.vcpus > capacity.vcpus;
-    Ok(HostsReport::Reserved { reserved, is_overcommitted })
+    Ok(HostsReport::Ratios {
+        ratios,
+        vcpus: capacity.vcpus,
+        memory_mib: capacity.ram_mib,
+        is_overfull: is_overfull(state, &host),
+    })
+}
+
+fn find(state: &State, name: &str) -> Result<Host, Fault> {
+    let host = state.compute.hosts.get(name).cloned();
+    host.ok_or_else(|| Fault::not_found(format!("There is no host {name}.")))
+}
+
+fn is_overfull(state: &State, host: &Host) -> bool {
+    let capacity = scheduler::capacity(host);
+    let used = scheduler::used(&state.compute, &host.name);
+    used.ram_mib > capacity.ram_mib || used.vcpus > capacity.vcpus
 }

@@ -36,6 +36,7 @@ fn profile_of(state: &State, image: &Properties, s: &Server) -> Result<Profile, 
 
     // Windows reboots by itself after a crash, and would show the device as unknown.
     profile.machine.pvpanic = state.level() >= CloudLevel::V5 && !profile.machine.windows;
+    profile.machine.free_page_reporting = state.level() >= CloudLevel::V5;
     Ok(profile)
 }
 
@@ -191,6 +192,7 @@ pub fn restore(state: &mut State, s: &mut Server, image: &Properties, saved: &Pr
     let machine = &mut s.hardware.profile.machine;
     machine.cpu = saved.machine.cpu;
     machine.pvpanic &= saved.machine.pvpanic;
+    machine.free_page_reporting &= saved.machine.free_page_reporting;
 
     // The controller that a disk has brought stays when the disk goes.
     if saved.machine.scsi_model.as_deref() == Some(profile::SCSI_MODEL) {

@@ -67,6 +67,7 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
             .or_else(|| text("hw:watchdog_action"))
             .filter(|a| a != "disabled"),
         pvpanic: false,
+        free_page_reporting: false,
         guest_agent: settings.is_true("hw_qemu_guest_agent"),
         tpm: match settings.agreed("hw_tpm_version", "hw:tpm_version")? {
             Some(_) => Some(settings.agreed("hw_tpm_model", "hw:tpm_model")?.unwrap_or("tpm-tis").to_owned()),

@@ -58,6 +58,7 @@ pub fn create(
             since: Timestamp::from(ctx.now),
             generation: 0,
             reserved: Reserved::default(),
+            ratios: Default::default(),
         },
     };
 

@@ -5,7 +5,8 @@
 //!   guests in a fence.
 //! - `hypervisors`, `aggregates`: hosts as administrators see and group them.
 //! - `scheduler`: the host for a server. `aggregate_specs`: which aggregates a flavor asks for.
-//! - `failover_room`: whether a host's servers would fit on the others.
+//! - `failover_room`: whether a host's servers would fit on the others. `overcommit`: whether its memory
+//!   really lasts.
 
 pub mod agents;
 pub mod aggregate_specs;
@@ -17,4 +18,5 @@ pub mod fence;
 pub mod hypervisors;
 pub mod identity;
 pub mod logins;
+pub mod overcommit;
 pub mod scheduler;

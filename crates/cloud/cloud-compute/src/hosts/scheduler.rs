@@ -11,8 +11,6 @@ use std::collections::BTreeSet;
 
 /// The zone of hosts that no aggregate gives another one.
 pub const ZONE: &str = "nova";
-/// Virtual processors for each real one, Nova's `cpu_allocation_ratio`.
-pub const VCPU_RATIO: u32 = 4;
 /// The best of so many hosts is good enough.
 const ENOUGH: usize = 64;
 /// A refusal names such a condition only if it has ruled a host out: there are a hundred of them.
@@ -59,8 +57,9 @@ impl RequestSpec {
         used.vcpus.saturating_add(self.vcpus) <= capacity.vcpus
     }
 
-    fn has_memory(&self, capacity: &Used, used: &Used) -> bool {
-        used.ram_mib + self.ram_mib <= capacity.ram_mib
+    /// No ratio lets one guest have more memory than there is.
+    fn has_memory(&self, host: &Host, capacity: &Used, used: &Used) -> bool {
+        used.ram_mib + self.ram_mib <= capacity.ram_mib && self.ram_mib <= memory_mib(host)
     }
 
     /// How many of its group's other members a host has.
@@ -79,12 +78,18 @@ pub fn processors(host: &Host) -> u32 {
     host.facts.as_ref().map_or(0, |facts| facts.vcpus.saturating_sub(host.reserved.cpus))
 }
 
+/// The real memory that a host has for its servers.
+pub fn memory_mib(host: &Host) -> u64 {
+    host.facts.as_ref().map_or(0, |facts| facts.memory_mib.saturating_sub(host.reserved.memory_mib))
+}
+
 /// The capacity of a host that servers can take.
 pub fn capacity(host: &Host) -> Used {
     let Some(f) = &host.facts else { return Used::default() };
+    let vcpus = host.ratios.cpu_allocation_ratio.of(processors(host).into());
     Used {
-        vcpus: processors(host).saturating_mul(VCPU_RATIO),
-        ram_mib: f.memory_mib.saturating_sub(host.reserved.memory_mib),
+        vcpus: u32::try_from(vcpus).unwrap_or(u32::MAX),
+        ram_mib: host.ratios.ram_allocation_ratio.of(memory_mib(host)),
         disk_gib: f.disk_gib,
         servers: 0,
     }
@@ -190,7 +195,7 @@ impl<'a> Conditions<'a> {
         let capacity = capacity(host);
         let used = used(self.all, &host.name);
         self.spec.has_vcpus(&capacity, &used)
-            && self.spec.has_memory(&capacity, &used)
+            && self.spec.has_memory(host, &capacity, &used)
             && self.passes_filters(host)
     }
 }
@@ -254,7 +259,7 @@ pub fn select_host(all: &Tables, spec: &RequestSpec, turn: u64) -> Result<String
             continue;
         }
         with_enough_vcpus += 1;
-        if !spec.has_memory(&capacity, &used) {
+        if !spec.has_memory(host, &capacity, &used) {
             continue;
         }
 
@@ -323,6 +328,7 @@ mod tests {
             since: cloud_state::Timestamp::default(),
             generation: 0,
             reserved: Default::default(),
+            ratios: Default::default(),
         }
     }
 

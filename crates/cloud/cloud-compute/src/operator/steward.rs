@@ -2,7 +2,7 @@
 //! rights to backups.
 
 use crate::guests::crashes;
-use crate::hosts::failover_room;
+use crate::hosts::{failover_room, overcommit};
 use crate::{common, images};
 use cloud_api::Success;
 use cloud_api::compute::operator::{
@@ -139,6 +139,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
         checks: absent
             .chain(down)
             .chain(failover_room::health_checks(state, ctx.local.options.host_failure))
+            .chain(overcommit::health_checks(ctx, state))
             .chain(backends)
             .chain(refused)
             .chain(routers)

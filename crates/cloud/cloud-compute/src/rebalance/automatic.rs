@@ -60,7 +60,7 @@ impl Rebalancer {
         self.phase = match std::mem::take(&mut self.phase) {
             waiting @ Phase::Waiting { since, time } if since <= now && now.since(since) < time => waiting,
             Phase::Due | Phase::Waiting { .. } => {
-                let loads = local.guest_loads.recent(now);
+                let loads = local.loads.recent(now);
                 self.plan(Box::new(Planner::new(state, loads, now.into(), settings.threshold, SETTLING)), now)
             }
             Phase::Planning(planner) => self.plan(planner, now),

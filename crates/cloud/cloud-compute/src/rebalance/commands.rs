@@ -3,6 +3,7 @@
 
 use super::eligibility;
 use super::plan::PlannedMove;
+use crate::hosts::overcommit;
 use crate::hosts::scheduler::{self, RequestSpec, select_host};
 use crate::migration::{migrations, moves};
 use cloud_state::compute::{Migration, MigrationStatus, RebalanceSettings};
@@ -82,6 +83,12 @@ pub(super) fn begin(ctx: &Ctx<'_>, state: &mut State, planned: &PlannedMove) -> 
         return Err(format!("Host {target} no longer suits the server's group."));
     }
     let target = select_host(all, &RequestSpec { host: Some(target.clone()), ..spec }, 0)?;
+
+    let available_mib = ctx.local.loads.available_mib.get(ctx.now, &target);
+    let is_safe = |host| overcommit::is_safe(all, host, server.size.ram_mib, available_mib);
+    if !all.hosts.get(&target).is_some_and(is_safe) {
+        return Err(format!("Host {target} is overcommitted, and may lack the memory."));
+    }
 
     let server = server.for_cloud();
     moves::begin_live(ctx, state, server, Ok(target));

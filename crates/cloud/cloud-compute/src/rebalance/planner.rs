@@ -10,11 +10,11 @@ use super::eligibility;
 use super::model::{Demand, HostIndex, Model, ModelHost, PERCENT};
 use super::plan::MoveReason::{Cpu, Memory};
 use super::plan::{HostShares, MoveReason, Obstacle, PlannedMove, RebalancePlan};
+use crate::hosts::overcommit;
 use crate::hosts::scheduler::{self, Conditions};
-use cloud_state::compute::{Server, ServersBy};
+use cloud_state::compute::{Loads, Server, ServersBy};
 use cloud_state::{Owned, State, Timestamp};
 use host_state::Power;
-use host_state::usage::CpuLoads;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -39,7 +39,8 @@ fn urgency(host: &ModelHost) -> Urgency {
 pub struct Planner {
     /// The records as the moves so far will leave them.
     state: State,
-    loads: CpuLoads,
+    /// The hosts' available memory is as the moves so far may leave it.
+    loads: Loads,
     now: Timestamp,
     threshold: u64,
     model: Model,
@@ -60,7 +61,7 @@ pub struct Planner {
 impl Planner {
     /// `threshold` is in percentage points. A host takes servers once it has been up and enabled for
     /// `settling`.
-    pub fn new(state: &State, loads: CpuLoads, now: Timestamp, threshold: u8, settling: Duration) -> Planner {
+    pub fn new(state: &State, loads: Loads, now: Timestamp, threshold: u8, settling: Duration) -> Planner {
         let all = &state.compute;
         let mut plan = RebalancePlan::default();
         let mut hosts = Vec::new();
@@ -73,7 +74,7 @@ impl Planner {
 
         let positions: BTreeMap<String, HostIndex> =
             hosts.iter().enumerate().map(|(index, host)| (host.name.clone(), index)).collect();
-        for server in loads.keys().filter_map(|id| all.servers.get(id)) {
+        for server in loads.millicores.keys().filter_map(|id| all.servers.get(id)) {
             if let Some(index) = server.host.as_ref().and_then(|host| positions.get(host)) {
                 hosts[*index].used.millicores += demand(&loads, server).millicores;
             }
@@ -222,7 +223,9 @@ impl Planner {
             }
 
             let conditions = conditions.get_or_insert_with(|| Conditions::new(all, &spec));
-            if all.hosts.get(&target.name).is_some_and(|host| conditions.admits(host)) {
+            let available_mib = self.loads.available_mib.get(&target.name).copied();
+            let Some(host) = all.hosts.get(&target.name) else { continue };
+            if conditions.admits(host) && overcommit::is_safe(all, host, demand.ram_mib, available_mib) {
                 return Ok(index);
             }
         }
@@ -246,6 +249,10 @@ impl Planner {
             self.sources.insert((urgency(&self.model.hosts[index]), index));
         }
 
+        if let Some(mib) = self.loads.available_mib.get_mut(&planned.target) {
+            *mib = mib.saturating_sub(server.size.ram_mib);
+        }
+
         server.host = Some(planned.target.clone());
         self.state.compute.servers.put(server);
         self.moved.insert(planned.server.clone());
@@ -255,7 +262,7 @@ impl Planner {
 }
 
 /// A guest that has not been measured counts as idle.
-fn demand(loads: &CpuLoads, server: &Server) -> Demand {
-    let measured = loads.get(&server.id).filter(|_| server.power == Power::Running);
+fn demand(loads: &Loads, server: &Server) -> Demand {
+    let measured = loads.millicores.get(&server.id).filter(|_| server.power == Power::Running);
     Demand { ram_mib: server.used().ram_mib, millicores: measured.copied().unwrap_or(0).into() }
 }

@@ -142,7 +142,7 @@ pub fn loads_request() -> Request {
 }
 
 fn loads(ctx: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::json(200, &json!(ctx.local.guest_loads.recent(ctx.now))))
+    Ok(Answer::json(200, &json!(ctx.local.loads.recent(ctx.now))))
 }
 
 fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {

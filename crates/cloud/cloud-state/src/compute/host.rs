@@ -7,6 +7,7 @@ use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
 use host_state::Facts;
 use host_state::hardware::is_default;
+use host_state::ratio::Ratio;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +35,22 @@ pub struct Host {
     pub generation: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub reserved: Reserved,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ratios: AllocationRatios,
+}
+
+/// How many times a host gives out what it has not reserved.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AllocationRatios {
+    pub cpu_allocation_ratio: Ratio,
+    pub ram_allocation_ratio: Ratio,
+}
+
+impl Default for AllocationRatios {
+    /// Nova's. Stored hosts rely on it.
+    fn default() -> AllocationRatios {
+        AllocationRatios { cpu_allocation_ratio: Ratio::FOUR, ram_allocation_ratio: Ratio::ONE }
+    }
 }
 
 /// What a host keeps from its servers: for the system, and for other daemons.
@@ -61,11 +78,18 @@ impl Host {
 
 impl Row for Host {
     const PREFIX: &'static str = "compute/host/";
-    const MIGRATIONS: &'static [Migration] = &[Migration {
-        level: CloudLevel::V3,
-        up: |_| {},
-        down: |host| drop(host.as_object_mut().and_then(|fields| fields.shift_remove("reserved"))),
-    }];
+    const MIGRATIONS: &'static [Migration] = &[
+        Migration {
+            level: CloudLevel::V3,
+            up: |_| {},
+            down: |host| drop(host.as_object_mut().and_then(|fields| fields.shift_remove("reserved"))),
+        },
+        Migration {
+            level: CloudLevel::V5,
+            up: |_| {},
+            down: |host| drop(host.as_object_mut().and_then(|fields| fields.shift_remove("ratios"))),
+        },
+    ];
 
     fn key(&self) -> String {
         self.name.clone()

@@ -18,6 +18,7 @@ mod ledger;
 mod marks;
 mod members;
 mod migrations;
+mod overcommit;
 mod partial_failures;
 mod peers;
 mod rebalancing;

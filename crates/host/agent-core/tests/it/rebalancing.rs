@@ -11,6 +11,7 @@ use cloud_core::compute::rebalance::{
     RebalanceResponse,
 };
 use cloud_core::members::Command;
+use cloud_state::compute::Loads;
 use host_state::usage::CpuLoads;
 use http_core::Method::{Delete, Get, Post, Put};
 use serde_json::{Value, json};
@@ -51,7 +52,7 @@ fn boot_with(w: &mut World, host: usize, hints: Value) -> String {
 }
 
 /// So many servers on each host.
-fn fill(w: &mut World, counts: &[usize]) -> Vec<String> {
+pub fn fill(w: &mut World, counts: &[usize]) -> Vec<String> {
     let hosts = counts.iter().enumerate().flat_map(|(host, count)| vec![host; *count]);
     hosts.map(|host| boot_with(w, host, json!({}))).collect()
 }
@@ -74,22 +75,30 @@ fn counts(w: &World) -> Vec<usize> {
 }
 
 pub fn plan_of(state: &State, loads: &CpuLoads, now: Utime, threshold: u8) -> RebalancePlan {
-    let mut planner = Planner::new(state, loads.clone(), now.into(), threshold, Duration::ZERO);
+    plan_with(state, Loads { millicores: loads.clone(), ..Loads::default() }, now, threshold)
+}
+
+fn plan_with(state: &State, loads: Loads, now: Utime, threshold: u8) -> RebalancePlan {
+    let mut planner = Planner::new(state, loads, now.into(), threshold, Duration::ZERO);
     while !planner.advance(100) {}
     planner.into_plan()
 }
 
 pub fn leaders_loads(w: &World) -> CpuLoads {
+    recent_loads(w).millicores
+}
+
+fn recent_loads(w: &World) -> Loads {
     let leader = w.members.get(w.members.leader().unwrap()).unwrap().machine();
-    leader.local().guest_loads.recent(START + w.now)
+    leader.local().loads.recent(START + w.now)
 }
 
 /// The plan if nothing changes for this time.
 fn plan_after(w: &World, time: Duration) -> RebalancePlan {
-    plan_of(w.state().unwrap(), &leaders_loads(w), START + w.now + time, 10)
+    plan_with(w.state().unwrap(), recent_loads(w), START + w.now + time, 10)
 }
 
-fn plan(w: &World) -> RebalancePlan {
+pub fn plan(w: &World) -> RebalancePlan {
     plan_after(w, Duration::ZERO)
 }
 
@@ -148,10 +157,13 @@ fn moves_begun(w: &World) -> usize {
 }
 
 fn room_warnings(w: &mut World) -> Vec<String> {
+    warnings(w, "CLOUD_FAILOVER_NO_ROOM")
+}
+
+pub fn warnings(w: &mut World, code: &str) -> Vec<String> {
     let checks = w.ok(Get, "/compute/operator/health", Value::Null)["checks"].take();
-    let about_room =
-        checks.as_array().unwrap().iter().filter(|check| check["code"] == "CLOUD_FAILOVER_NO_ROOM");
-    about_room.map(|check| check["message"].as_str().unwrap().to_owned()).collect()
+    let found = checks.as_array().unwrap().iter().filter(|check| check["code"] == code);
+    found.map(|check| check["message"].as_str().unwrap().to_owned()).collect()
 }
 
 #[test]

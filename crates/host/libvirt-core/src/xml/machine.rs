@@ -120,10 +120,15 @@ pub(super) fn built_in_devices(hardware: &Hardware) -> Vec<Element> {
         video = video.with("vram", mib.saturating_mul(1024));
     }
 
+    let mut balloon = virtio("memballoon").holding([Element::new("stats").with("period", 10)]);
+    if hardware.free_page_reporting {
+        balloon = balloon.with("freePageReporting", "on");
+    }
+
     let mut all = vec![
         Element::new("input").with("type", "tablet").with("bus", &hardware.input_bus),
         Element::new("video").holding([video]),
-        virtio("memballoon").holding([Element::new("stats").with("period", 10)]),
+        balloon,
     ];
 
     if hardware.rng {

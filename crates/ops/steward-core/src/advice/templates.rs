@@ -156,6 +156,10 @@ pub fn for_check(code: &str) -> &'static str {
             "See how full the hosts are: `loligo cloud rebalance plan`. Add a host, or delete or shelve servers. \
              Exempt a server that may stay down: `openstack server set --property HA_Enabled=false SERVER`."
         }
+        "CLOUD_HOST_MEMORY_LOW" => {
+            "Its kernel may soon kill a guest. Move a server away: `openstack server migrate --live-migration \
+             SERVER`. Then lower its ratio: `loligo cloud host overcommit NAME --ram-allocation-ratio 1`."
+        }
         "CLOUD_BACKEND_DOWN" => "Check the backend's cluster and pool: `loligo cloud backend check`.",
         "CLOUD_DIRECTORY_DOWN" => {
             "While no server answers, its users cannot log in, and those who are disabled there keep their access \

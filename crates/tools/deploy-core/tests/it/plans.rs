@@ -924,6 +924,12 @@ fn the_file_overrides_a_reservation_and_a_small_host_keeps_capacity_for_servers(
 
     has_in_order(&with("reserved_host_memory_mb = 9000"), &["refused", "more than its 8192 MiB"]);
     has_in_order(&with("reserved_host_cpus = 3"), &["refused", "more than its 2 processors"]);
+    let ratios = with("cpu_allocation_ratio = 8, ram_allocation_ratio = 1.5");
+    has_in_order(&ratios, &["of a (--cpu-allocation-ratio=8 --ram-allocation-ratio=1.5)"]);
+    let refusal = |key: &str| Spec::parse(&SPEC.replacen("osds", &format!("{key}, osds"), 1)).unwrap_err();
+    assert!(refusal("ram_allocation_ratio = 2").contains("lacks the role"));
+    assert!(refusal("ram_allocation_ratio = 0").contains("from 0.1 to 100"));
+
     has_in_order(&with("hypervisor = 'fake'"), &["reserve 512 MiB and 0 processors of a"]);
     let idle = Spec::parse(&SPEC.replacen("osds", "reserved_host_cpus = 1, osds", 1));
     assert!(idle.unwrap_err().contains("lacks the role"));

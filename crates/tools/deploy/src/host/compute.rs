@@ -1,4 +1,4 @@
-//! What compute hosts offer to servers: `loligo cloud host reserve` and `loligo cloud cpu`, at a member.
+//! What compute hosts offer to servers: `loligo cloud host` and `loligo cloud cpu`, at a member.
 
 use super::members::{query, run_at_member};
 use super::system::{TIMEOUT, say, wait};
@@ -22,8 +22,28 @@ fn upgrade_first(what: &str) -> anyhow::Error {
     Failure::new(format!("{what} need the cloud's format level 3"), FINALIZE).into()
 }
 
+fn set_ratios(reservation: &Reservation) -> anyhow::Result<()> {
+    let flags = reservation.ratio_flags();
+    if flags.is_empty() {
+        return Ok(());
+    }
+
+    let mut words = vec!["host", "overcommit", &reservation.host];
+    words.extend(flags.iter().map(String::as_str));
+    match run_at_member(&words) {
+        Err(e) if needs_upgrade(&e) => {
+            Err(Failure::new("allocation ratios need the cloud's format level 5", FINALIZE).into())
+        }
+        result => result.map(drop),
+    }
+}
+
 pub fn reserve(all: &[Reservation]) -> anyhow::Result<()> {
-    for Reservation { host, memory_mib, cpus, is_explicit } in all {
+    for reservation in all {
+        // First, so that the reserve's warning is about the capacity that results.
+        set_ratios(reservation)?;
+
+        let Reservation { host, memory_mib, cpus, is_explicit, .. } = reservation;
         let memory = format!("--memory-mb={memory_mib}");
         let processors = format!("--cpus={cpus}");
         match run_at_member(&["host", "reserve", host, &memory, &processors]) {

@@ -89,6 +89,7 @@ const VALUES: &[(&str, &str)] = &[
     ("u64", "integer"),
     ("i64", "integer"),
     ("NonZeroU16", "integer"),
+    ("Ratio", "number"),
     ("IpAddr", "IP address"),
     ("Ipv4Addr", "IPv4 address"),
     ("(Ipv4Addr, Ipv4Addr)", "two IPv4 addresses"),
