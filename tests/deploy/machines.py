@@ -26,7 +26,7 @@ SECONDS = 1200
 SLOW_MACHINE = "no_timer_check cryptomgr.notests mitigations=off init_on_alloc=0 systemd.default_timeout_start_sec=600"
 BASE = [*PACKAGES.split(","), "linux-image-amd64", "apparmor", "nftables", "needrestart", "smartmontools", "wget", "e2fsprogs"]
 SERVICES = [*COMPUTE_PACKAGES.split(), "swtpm-tools", "nfs-ganesha", "nfs-ganesha-ceph", "tcpdump"]
-# What `upgrade_debian` installs again beside libc, if the machine has it. Their scripts restart systemd, libvirt and the firewall.
+# Those of them that a machine has, and libc, come again as updates. Their scripts restart systemd, libvirt and the firewall.
 UPDATES = "systemd nftables libvirt-daemon-system"
 REPOSITORY_URL = "http://10.77.0.254:8000"
 APT = "DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=a apt-get -qq --no-install-recommends"
