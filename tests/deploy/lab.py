@@ -106,7 +106,7 @@ def build_other_root(suite):
     sh(f"""cd {COMPUTE_ROOT}; cp -a --parents root/.ssh root/my-cluster etc/ssh/ssh_host_* etc/machine-id etc/systemd/network \\
             etc/systemd/system/systemd-udevd*.d etc/libvirt/qemu.conf {root}
         cd {root}; rm -f var/lib/dbus/machine-id; chroot . systemctl enable systemd-networkd
-        chroot . systemctl mask timers.target getty.target systemd-logind systemd-networkd-wait-online e2scrub_reap""")
+        chroot . systemctl mask timers.target getty.target systemd-logind systemd-networkd-wait-online e2scrub_reap nfs-ganesha""")
     write(stamp, packages)
 
 

@@ -318,6 +318,7 @@ def upgrade(lab: Lab) -> None:
         # The NFS server of 0.5 does not start on Debian 13.
         has_nfs = (version, lab.suite) != ("0.5.0", "trixie")
         visitors.visit(f"with {version}", without=() if has_nfs else ("nfs",))
+        assert site.machine.holds(f"nc -zw5 {site.machine.address} 2049") == has_nfs
         guest = visitors.clients["compute"].guest
         before = guest.identity()
 
