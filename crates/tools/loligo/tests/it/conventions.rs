@@ -31,6 +31,8 @@ const WITHOUT_JSON: Exceptions = &[
             "s3 init",
             "s3 add-class",
             "cloud host enable",
+            "cloud rebalance enable",
+            "cloud rebalance disable",
             "cloud finalize",
             "cloud replace-secret",
             "cloud reset-password",

@@ -121,8 +121,8 @@ impl Site {
         rules.into_iter().filter(|(_, holds)| !holds).map(|(rule, _)| rule).collect()
     }
 
-    /// Plans and moves until nothing moves, on records that remember no move. So neither a rest nor the ban on
-    /// going back can be what ends it.
+    /// Plans and moves until nothing moves, on records that remember no move. So neither a rest nor the
+    /// ban on going back can be what ends it.
     fn check_ends_without_memory(&self, threshold: u8, seed: u64) {
         let mut state = self.w.state().unwrap().clone();
         let mut placements = BTreeSet::new();
