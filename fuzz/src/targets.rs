@@ -149,8 +149,8 @@ pub const ALL: &[Target] = &[
     Target { name: "cluster_file", run: Quiet(cluster_file::run), samples: cluster_file::samples },
     Target {
         name: "vmware_files",
-        run: Telling(|data| vec![import_core::vmware::fuzz::run(data) as u64]),
-        samples: import_core::vmware::fuzz::samples,
+        run: Telling(|data| vec![vmware_core::fuzz::run(data) as u64]),
+        samples: vmware_core::fuzz::samples,
     },
     Target { name: "metadata_path", run: Quiet(metadata::run), samples: metadata::samples },
     Target {

@@ -26,6 +26,7 @@ const RINGS: &[(u8, &[&str])] = &[
             "diskimage",
             "scsi",
             "libvirt-core",
+            "vmware-core",
             "cls",
             "osd-ops",
             "pg",

@@ -4,18 +4,20 @@ use crate::api::Unauthorized;
 use crate::call::{Prepared, escape};
 use crate::login::{SUBJECT_TOKEN, TOKENS};
 use crate::resource::path_of;
-use crate::{Api, Auth, Call, Error, LocalFuture, Query};
+use crate::{Api, Auth, Call, Error, LocalFuture, Query, Resource};
 use cloud_api::IdOf;
 use cloud_api::identity::credentials::{Ec2Key, S3Signature};
 use cloud_api::identity::logins::{BeginSignOn, EnrollTotp, FinishSignOn, SignOnProvider, SignOnRequest};
 use cloud_api::identity::{
     ApplicationCredential, Endpoint, EndpointRequest, NewApplicationCredential, PasswordChange, Project,
-    ProjectRequest, Role, RoleAssignment, RoleRequest, Service, ServiceRequest, Token, User, UserRequest,
+    ProjectRequest, Role, RoleAssignment, RoleRequest, Service, ServiceRequest, Token, User, UserGroup,
+    UserRequest,
 };
 use http_core::Method;
 use serde_json::json;
 
 const SIGN_ON: &str = "/identity/v3/auth/OS-FEDERATION/openid";
+const SESSION: Query<'static> = &[("session", "true")];
 
 fn issued_token(call: Prepared<'_>) -> LocalFuture<'_, Result<String, Error>> {
     Box::pin(async move {
@@ -25,8 +27,13 @@ fn issued_token(call: Prepared<'_>) -> LocalFuture<'_, Result<String, Error>> {
     })
 }
 
-fn role_path(project: &IdOf<Project>, user: &IdOf<User>, role: &IdOf<Role>) -> String {
-    path_of(project, &format!("/users/{}/roles/{}", escape(user), escape(role)))
+/// `R` is a user or a group.
+fn role_path<R: Resource>(project: &IdOf<Project>, holder: &IdOf<R>, role: &IdOf<Role>) -> String {
+    path_of(project, &format!("/{}/{}/roles/{}", R::COLLECTION.many, escape(holder), escape(role)))
+}
+
+fn member_path(group: &IdOf<UserGroup>, user: &IdOf<User>) -> String {
+    path_of(group, &format!("/users/{}", escape(user)))
 }
 
 /// Tokens and logins.
@@ -34,6 +41,13 @@ impl Api {
     /// A new token, for the caller to keep. The session's own stays.
     pub fn issue_token(&self, auth: &Auth) -> LocalFuture<'_, Result<String, Error>> {
         issued_token(self.prepare(Method::Post, TOKENS).raw_body("application/json", auth.body()))
+    }
+
+    /// The same for a browser. Such a token can be exchanged for one that lasts longer, until its
+    /// [`Token::session_ends_at`].
+    pub fn issue_session_token(&self, auth: &Auth) -> LocalFuture<'_, Result<String, Error>> {
+        let call = self.prepare(Method::Post, TOKENS).query(SESSION);
+        issued_token(call.raw_body("application/json", auth.body()))
     }
 
     /// Whose the session's token is.
@@ -70,11 +84,11 @@ impl Api {
         self.prepare(Method::Post, &format!("{SIGN_ON}/requests")).body(body).returning::<SignOnRequest>()
     }
 
-    /// A token for the code that the browser has brought back.
+    /// A session's token for the code that the browser has brought back.
     pub fn finish_sign_on(&self, request: &FinishSignOn) -> LocalFuture<'_, Result<String, Error>> {
         let FinishSignOn { code, nonce, code_verifier } = request;
         let body = json!({"code": code, "nonce": nonce, "code_verifier": code_verifier});
-        issued_token(self.prepare(Method::Post, &format!("{SIGN_ON}/tokens")).body(body))
+        issued_token(self.prepare(Method::Post, &format!("{SIGN_ON}/tokens")).query(SESSION).body(body))
     }
 
     /// Who has signed a request to S3, with the key that checks further requests of that `scope`.
@@ -175,7 +189,11 @@ impl Api {
         self.post_application_credential(&new)
     }
 
-    fn post_application_credential(&self, new: &NewApplicationCredential) -> Call<'_, ApplicationCredential> {
+    /// The same with all settings.
+    pub fn post_application_credential(
+        &self,
+        new: &NewApplicationCredential,
+    ) -> Call<'_, ApplicationCredential> {
         self.of_own_user(Method::Post, "/application_credentials")
             .body(new.body())
             .within("application_credential")
@@ -183,8 +201,19 @@ impl Api {
     }
 
     pub fn delete_application_credential(&self, id: &IdOf<ApplicationCredential>) -> Call<'_, ()> {
-        self.of_own_user(Method::Delete, &format!("/application_credentials/{}", escape(id)))
-            .returning_nothing()
+        self.delete_credential_of(&self.user, id)
+    }
+
+    /// All application credentials of a user. Those of others need an administrator.
+    pub fn credentials_of(&self, user: &IdOf<User>) -> Call<'_, Vec<ApplicationCredential>> {
+        self.prepare(Method::Get, &path_of(user, "/application_credentials"))
+            .within("application_credentials")
+            .returning::<Vec<ApplicationCredential>>()
+    }
+
+    pub fn delete_credential_of(&self, user: &IdOf<User>, id: &IdOf<ApplicationCredential>) -> Call<'_, ()> {
+        let path = path_of(user, &format!("/application_credentials/{}", escape(id)));
+        self.prepare(Method::Delete, &path).returning_nothing()
     }
 }
 
@@ -227,6 +256,33 @@ impl Api {
     }
 }
 
+/// Groups of users.
+impl Api {
+    pub fn create_group(&self, name: &str, description: &str, domain: &str) -> Call<'_, IdOf<UserGroup>> {
+        self.create(json!({"name": name, "description": description, "domain_id": domain}))
+    }
+
+    pub fn update_group(&self, id: &IdOf<UserGroup>, name: &str, description: &str) -> Call<'_, ()> {
+        self.update(id, json!({"name": name, "description": description}))
+    }
+
+    pub fn group_members(&self, id: &IdOf<UserGroup>) -> Call<'_, Vec<User>> {
+        self.prepare(Method::Get, &path_of(id, "/users")).within("users").returning::<Vec<User>>()
+    }
+
+    pub fn groups_of(&self, user: &IdOf<User>) -> Call<'_, Vec<UserGroup>> {
+        self.prepare(Method::Get, &path_of(user, "/groups")).within("groups").returning::<Vec<UserGroup>>()
+    }
+
+    pub fn add_to_group(&self, group: &IdOf<UserGroup>, user: &IdOf<User>) -> Call<'_, ()> {
+        self.prepare(Method::Put, &member_path(group, user)).returning_nothing()
+    }
+
+    pub fn remove_from_group(&self, group: &IdOf<UserGroup>, user: &IdOf<User>) -> Call<'_, ()> {
+        self.prepare(Method::Delete, &member_path(group, user)).returning_nothing()
+    }
+}
+
 /// Roles.
 impl Api {
     pub fn create_role(&self, request: &RoleRequest) -> Call<'_, Role> {
@@ -242,13 +298,23 @@ impl Api {
             .returning::<Vec<RoleAssignment>>()
     }
 
-    /// Gives a user a role in a project.
-    pub fn grant_role(&self, project: &IdOf<Project>, user: &IdOf<User>, role: &IdOf<Role>) -> Call<'_, ()> {
-        self.prepare(Method::Put, &role_path(project, user, role)).returning_nothing()
+    /// Gives a user or a group a role in a project.
+    pub fn grant_role<R: Resource>(
+        &self,
+        project: &IdOf<Project>,
+        holder: &IdOf<R>,
+        role: &IdOf<Role>,
+    ) -> Call<'_, ()> {
+        self.prepare(Method::Put, &role_path(project, holder, role)).returning_nothing()
     }
 
     /// Takes it away.
-    pub fn revoke_role(&self, project: &IdOf<Project>, user: &IdOf<User>, role: &IdOf<Role>) -> Call<'_, ()> {
-        self.prepare(Method::Delete, &role_path(project, user, role)).returning_nothing()
+    pub fn revoke_role<R: Resource>(
+        &self,
+        project: &IdOf<Project>,
+        holder: &IdOf<R>,
+        role: &IdOf<Role>,
+    ) -> Call<'_, ()> {
+        self.prepare(Method::Delete, &role_path(project, holder, role)).returning_nothing()
     }
 }

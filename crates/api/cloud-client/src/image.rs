@@ -1,18 +1,48 @@
 //! Calls of the image service.
 
+use crate::call::without_nulls;
 use crate::resource::path_of;
 use crate::{Api, Call};
 use bytes::Bytes;
 use cloud_api::identity::Project;
+use cloud_api::image::imports::{Catalog, Task};
 use cloud_api::image::{Image, NewImage};
 use cloud_api::{IdOf, Render};
 use http_core::Method;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 impl Api {
     /// Creates an image, which is queued until it gets its file.
     pub fn create_image(&self, new: NewImage) -> Call<'_, Image> {
         self.prepare(Method::Post, "/image/v2/images").body(NewImage::render(new, 0)).returning::<Image>()
+    }
+
+    /// The same with properties, such as the hardware of its servers.
+    pub fn create_image_with(&self, new: NewImage, properties: &BTreeMap<&str, String>) -> Call<'_, Image> {
+        let mut body = NewImage::render(new, 0);
+        for (key, value) in properties {
+            body[*key] = value.as_str().into();
+        }
+        self.prepare(Method::Post, "/image/v2/images").body(body).returning::<Image>()
+    }
+
+    /// The images that the operator offers for [`Api::download_image`].
+    pub fn image_catalog(&self) -> Call<'_, Catalog> {
+        self.prepare(Method::Get, "/image/v2/info/catalog").returning::<Catalog>()
+    }
+
+    /// Has the cloud fetch a queued image's file. A checksum needs format level 5.
+    pub fn download_image(&self, id: &IdOf<Image>, uri: &str, checksum: Option<&str>) -> Call<'_, ()> {
+        let method = without_nulls(json!({"name": "web-download", "uri": uri, "loligo:checksum": checksum}));
+        self.prepare(Method::Post, &path_of(id, "/import"))
+            .body(json!({"method": method}))
+            .returning_nothing()
+    }
+
+    /// An image's last import, if it has had one.
+    pub fn image_tasks(&self, id: &IdOf<Image>) -> Call<'_, Vec<Task>> {
+        self.prepare(Method::Get, &path_of(id, "/tasks")).within("tasks").returning::<Vec<Task>>()
     }
 
     /// Gives a queued image its file.

@@ -4,8 +4,8 @@ use crate::call::{Prepared, escape};
 use crate::{Api, Call, Error, LocalFuture};
 use bytes::Bytes;
 use cloud_api::compute::operator::{
-    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, Inventory, Requester, Restore,
-    SwapStagingImages, Usage,
+    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, Requester,
+    Restore, SwapStagingImages, Usage,
 };
 use cloud_api::compute::servers::Server;
 use cloud_api::volume::volumes::Volume;
@@ -76,6 +76,17 @@ impl Api {
     pub fn remove_member(&self, name: &str) -> Call<'_, ()> {
         self.prepare(Method::Delete, &format!("/compute/operator/members/{}", escape(name)))
             .returning_nothing()
+    }
+
+    /// The load, version and updates of the compute hosts that have reported lately.
+    pub fn host_statuses(&self) -> Call<'_, Vec<HostStatus>> {
+        self.prepare(Method::Get, "/compute/operator/hosts").within("hosts").returning::<Vec<HostStatus>>()
+    }
+
+    /// What a host has used in the last seconds. It needs format level 5.
+    pub fn host_usage(&self, name: &str, seconds: u32) -> Call<'_, Usage> {
+        let path = format!("/compute/operator/hosts/{}/usage?seconds={seconds}", escape(name));
+        self.prepare(Method::Get, &path).returning::<Usage>()
     }
 
     /// What a server has used in the last seconds.

@@ -2,9 +2,11 @@
 
 use crate::call::escape;
 use crate::{Api, Call};
+use cloud_api::compute::quotas::ComputeLimits;
 use cloud_api::identity::Project;
 use cloud_api::network::quotas::Usage;
 use cloud_api::quota_sets::QuotaUse;
+use cloud_api::volume::quotas::VolumeLimits;
 use cloud_api::{Decode, IdOf, Invalid, Json, Minor};
 use http_core::Method;
 use serde_json::json;
@@ -39,6 +41,47 @@ impl QuotaService {
 
     fn envelope(self) -> &'static str {
         if self == QuotaService::Network { "quota" } else { "quota_set" }
+    }
+}
+
+/// What one more server takes of its project's quotas.
+pub struct ServerNeeds {
+    pub vcpus: u32,
+    pub ram_mib: u64,
+    /// Of each new volume.
+    pub volume_gib: Vec<u64>,
+}
+
+/// A quota that is too low.
+pub struct Shortfall {
+    /// As `openstack quota set` names it.
+    pub quota: &'static str,
+    pub limit: u64,
+    /// The limit that would do.
+    pub total: u64,
+}
+
+impl ServerNeeds {
+    /// The quotas for which the cloud would refuse the server.
+    pub fn shortfalls(&self, compute: &ComputeLimits, storage: &VolumeLimits) -> Vec<Shortfall> {
+        let gib = self.volume_gib.iter().sum();
+
+        let mut shortfalls = Vec::new();
+        for (quota, limit, used, needed) in [
+            ("instances", compute.servers_max, compute.servers_used, 1),
+            ("cores", compute.cores_max, compute.cores_used, self.vcpus.into()),
+            ("ram", compute.ram_mib_max, compute.ram_mib_used, self.ram_mib),
+            ("volumes", storage.volumes_max, storage.volumes_used, self.volume_gib.len() as u64),
+            ("gigabytes", storage.gib_max, storage.gib_used, gib),
+        ] {
+            // A negative quota is none.
+            let Ok(limit) = u64::try_from(limit) else { continue };
+            let total = used + needed;
+            if needed > 0 && total > limit {
+                shortfalls.push(Shortfall { quota, limit, total });
+            }
+        }
+        shortfalls
     }
 }
 

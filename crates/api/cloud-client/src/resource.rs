@@ -7,7 +7,7 @@ use cloud_api::compute::flavors::Flavor;
 use cloud_api::compute::hosts::ComputeService;
 use cloud_api::compute::keypairs::KeyPairSummary;
 use cloud_api::compute::servers::Server;
-use cloud_api::identity::{Domain, Endpoint, Project, Role, Service, User};
+use cloud_api::identity::{Domain, Endpoint, Project, Role, Service, User, UserGroup};
 use cloud_api::image::Image;
 use cloud_api::network::floating::FloatingIp;
 use cloud_api::network::groups::{Group, Rule};
@@ -68,6 +68,7 @@ resources! {
     Domain: "/identity/v3/domains", "domain", "domains", id;
     Project: "/identity/v3/projects", "project", "projects", id;
     User: "/identity/v3/users", "user", "users", id;
+    UserGroup: "/identity/v3/groups", "group", "groups", id;
     Role: "/identity/v3/roles", "role", "roles", id;
     Service: "/identity/v3/services", "service", "services", id;
     Endpoint: "/identity/v3/endpoints", "endpoint", "endpoints", id;

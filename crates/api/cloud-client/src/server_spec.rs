@@ -58,6 +58,27 @@ pub enum ServerDisks {
     NewVolume { image: IdOf<Image>, size_gib: u64 },
     /// The first of these volumes. It has the others, too.
     Volumes(Vec<VolumeMapping>),
+    /// New volumes, which the firmware tries in turn. They are deleted with the server.
+    NewVolumes(Vec<NewVolume>),
+}
+
+/// A volume that is made with its server.
+pub struct NewVolume {
+    /// Without one, it is empty.
+    pub image: Option<IdOf<Image>>,
+    pub size_gib: u64,
+    pub bus: &'static str,
+}
+
+impl NewVolume {
+    fn fields(&self, boot_index: usize) -> Json {
+        without_nulls(json!({
+            "uuid": self.image.as_ref().map(IdOf::as_str), "destination_type": "volume",
+            "source_type": if self.image.is_some() { "image" } else { "blank" },
+            "boot_index": boot_index, "volume_size": self.size_gib, "disk_bus": self.bus,
+            "delete_on_termination": true,
+        }))
+    }
 }
 
 /// How a new server gets a volume that exists.
@@ -163,6 +184,10 @@ impl<'a> ServerSpec<'a> {
             }
             ServerDisks::Volumes(volumes) => {
                 fields["block_device_mapping_v2"] = volume_mappings(volumes);
+            }
+            ServerDisks::NewVolumes(volumes) => {
+                let mappings = volumes.iter().enumerate().map(|(index, volume)| volume.fields(index));
+                fields["block_device_mapping_v2"] = mappings.collect();
             }
         }
         without_nulls(fields)

@@ -1,8 +1,8 @@
 //! What `loligo import` sends to the cloud, made of what a source has.
 //!
 //! Ring 2. The cloud's side is `cloud-import`.
-//! - [`clouds`], [`hashes`], [`proxmox`], [`vmware`]: the files that an operator gives. [`text`]: their
-//!   encodings.
+//! - [`clouds`], [`hashes`], [`proxmox`]: the files that an operator gives. [`text`]: their encodings.
+//!   VMware's files are in `vmware-core`.
 //! - [`Plan`]: the records, in their order. [`openstack`]: joins a source's lists with the pools' images.
 //! - `default_domain`: what comes of a source whose Default domain is disabled.
 //! - [`handover`]: finds the servers that a handover would cut off.
@@ -14,25 +14,11 @@ pub mod hashes;
 pub mod openstack;
 mod plan;
 pub mod proxmox;
-pub mod vmware;
 
 pub use plan::{Finding, Plan, Pools, batches};
+pub use vmware_core::text;
 
 use sha2::{Digest, Sha256};
-
-/// A file's text. Windows' tools write a byte order mark, and PowerShell's `>` writes UTF-16.
-pub fn text(bytes: &[u8]) -> Result<String, String> {
-    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16(&rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect::<Vec<_>>())
-            .ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
-    };
-    Ok(text.ok_or("it is no text in UTF-8 or UTF-16")?.replace("\r\n", "\n").replace('\r', "\n"))
-}
 
 fn check(holds: bool, otherwise: &str) -> Result<(), String> {
     holds.then_some(()).ok_or_else(|| otherwise.to_owned())

@@ -2,9 +2,9 @@
 
 use crate::names::pair;
 use cmdline::CephArgs;
-use import_core::vmware::Slot;
 use std::net::IpAddr;
 use std::path::PathBuf;
+use vmware_core::Slot;
 
 #[derive(clap::Args)]
 pub struct Args {

@@ -3,9 +3,9 @@
 use super::blob::{Blob, PIECE, Span};
 use anyhow::ensure;
 use data_encoding::HEXLOWER;
-use import_core::vmware::manifest::{Algorithm, Checksum};
 use runtime::say::Meter;
 use sha2::Digest;
+use vmware_core::manifest::{Algorithm, Checksum};
 
 fn digest<D: Digest>(span: &Span) -> anyhow::Result<String> {
     let meter = Meter::new(format!("checking {}", span.name), span.length.div_ceil(PIECE) as usize);

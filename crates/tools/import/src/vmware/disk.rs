@@ -4,8 +4,8 @@ use super::blob::{Blob, BlobReader, Span, TEXT_BYTES_MAX};
 use super::folder::Folder;
 use anyhow::{Context, anyhow, bail, ensure};
 use diskimage::{Extent, Format, Reader, Refusal, Refused, Source, Step};
-use import_core::vmware::descriptor::{self, Data};
-use import_core::vmware::paths;
+use vmware_core::descriptor::{self, Data};
+use vmware_core::paths;
 
 /// A byte in the header of a sparse VMDK, which is set while VMware has the file open.
 const UNCLEAN_SHUTDOWN: usize = 72;

@@ -2,11 +2,11 @@
 
 use super::blob::{Blob, Span};
 use anyhow::{Context, bail, ensure};
-use import_core::vmware::paths;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Take};
 use std::path::{Path, PathBuf};
+use vmware_core::paths;
 
 /// Of all headers in an OVA. It bounds the memory for their names.
 const HEADER_BYTES_MAX: u64 = 8 << 20;

@@ -31,7 +31,6 @@ use cloud_api::identity::Project;
 use cloud_client::Error;
 use disk::DiskFiles;
 use import_core::Finding;
-use import_core::vmware::{Hardware, Virtio};
 use rados::Local;
 use serde_json::json;
 use server::NewServer;
@@ -39,6 +38,7 @@ use std::time::Duration;
 use summary::Summary;
 use survey::Survey;
 use vm::Vm;
+use vmware_core::{Hardware, Virtio};
 
 /// Monitors that need longer have no quorum.
 const MONITOR_TIMEOUT: Duration = Duration::from_secs(15);
@@ -101,7 +101,7 @@ impl Import<'_> {
         let guest = &self.vm.guest;
         let server = json!({"name": guest.name});
 
-        let of_cards = guest.cards.iter().flat_map(|card| ports::notes(card, self.args));
+        let of_cards = guest.cards.iter().flat_map(|card| card.notes(self.args.unfiltered));
         let notes = guest.notes.iter().chain(&hardware.notes).cloned().chain(of_cards);
         let notes = notes.map(|note| Finding::new(false, "server", &server, note));
         let refusals = refusals.iter().map(|why| Finding::new(true, "server", &server, why));

@@ -10,9 +10,9 @@ use cloud_api::network::networks::Network;
 use cloud_api::network::ports::Port;
 use cloud_api::network::subnets::Subnet;
 use cmdline::shell::quote;
-use import_core::vmware::Card;
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
+use vmware_core::Card;
 
 pub struct PortPlan {
     name: String,
@@ -26,28 +26,6 @@ pub struct PortPlan {
     is_closed: bool,
     /// An earlier run has made it.
     pub existing: Option<IdOf<Port>>,
-}
-
-/// What an operator must know about a card's port.
-pub fn notes(card: &Card, args: &Args) -> Vec<String> {
-    let key = &card.key;
-    let mut notes = Vec::new();
-    if card.mac.is_none() {
-        notes.push(format!("Its file has no MAC address for {key}, which gets a new one."));
-    }
-    if card.is_unplugged {
-        notes.push(format!("Its {key} is not connected at the start, so its port comes disabled."));
-    }
-
-    if card.is_filtered && args.unfiltered {
-        notes.push(format!("The firewall of {key} does not come: its port is not filtered."));
-    } else if card.is_filtered {
-        notes.push(format!(
-            "The firewall rules of {key} do not come, so its port comes closed. Give it a security group, or \
-             disable its port security."
-        ));
-    }
-    notes
 }
 
 impl PortPlan {

@@ -9,7 +9,7 @@ use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_api::network::ports::Port;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::{FlavorSpec, Nic, ServerDisks, ServerSpec, VolumeAction, VolumeMapping};
-use import_core::vmware::{Guest, Hardware};
+use vmware_core::{Guest, Hardware};
 
 /// The key of a server's metadata that says of which files it is a copy.
 const VERSION_KEY: &str = "vmware_files";

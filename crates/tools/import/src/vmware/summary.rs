@@ -3,9 +3,9 @@
 use super::args::Args;
 use super::vm::Vm;
 use crate::names::mapped;
-use import_core::vmware::Hardware;
 use serde::Serialize;
 use std::fmt;
+use vmware_core::Hardware;
 
 #[derive(Serialize)]
 struct DiskRow {

@@ -11,6 +11,7 @@ use crate::target::Target;
 use anyhow::Context;
 use cloud_api::volume::types::VolumeType;
 use cloud_api::volume::volumes::Volume;
+use cloud_client::{ServerNeeds, Shortfall};
 
 pub struct Survey {
     pub ports: Vec<PortPlan>,
@@ -98,23 +99,14 @@ impl Survey {
     async fn check_quotas(&mut self, user: &Target, vm: &Vm) -> anyhow::Result<()> {
         let compute = user.call(user.api.compute_limits()).await?;
         let storage = user.call(user.api.volume_limits()).await?;
-        let sizes = self.new_volume_sizes(vm);
+        let volume_gib = self.new_volume_sizes(vm);
+        let needs = ServerNeeds { vcpus: vm.guest.vcpus, ram_mib: vm.guest.ram_mib, volume_gib };
 
-        for (name, limit, used, needed) in [
-            ("instances", compute.servers_max, compute.servers_used, 1),
-            ("cores", compute.cores_max, compute.cores_used, vm.guest.vcpus.into()),
-            ("ram", compute.ram_mib_max, compute.ram_mib_used, vm.guest.ram_mib),
-            ("volumes", storage.volumes_max, storage.volumes_used, sizes.len() as u64),
-            ("gigabytes", storage.gib_max, storage.gib_used, sizes.iter().sum()),
-        ] {
-            // A negative quota is none.
-            let total = used + needed;
-            if needed > 0 && u64::try_from(limit).is_ok_and(|limit| total > limit) {
-                let project = user.api.project.as_str();
-                self.refusals.push(format!(
-                    "Its project's quota of {name} is {limit}: run `openstack quota set --{name} {total} {project}`."
-                ));
-            }
+        let project = user.api.project.as_str();
+        for Shortfall { quota, limit, total } in needs.shortfalls(&compute, &storage) {
+            self.refusals.push(format!(
+                "Its project's quota of {quota} is {limit}: run `openstack quota set --{quota} {total} {project}`."
+            ));
         }
 
         Ok(())

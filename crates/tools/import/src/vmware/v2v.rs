@@ -6,8 +6,6 @@ use super::folder::Folder;
 use super::vm::Vm;
 use anyhow::{Context, bail, ensure};
 use diskimage::Format;
-use import_core::vmware::descriptor::{self, Data};
-use import_core::vmware::{Virtio, v2v};
 use runtime::say::Meter;
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, DirBuilder, File};
@@ -15,6 +13,8 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use vmware_core::descriptor::{self, Data};
+use vmware_core::{Virtio, v2v};
 
 const PROGRAM: &str = "virt-v2v";
 

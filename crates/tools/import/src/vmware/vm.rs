@@ -6,10 +6,10 @@ use super::checksums;
 use super::disk::DiskFiles;
 use super::folder::Folder;
 use anyhow::{Context, anyhow, bail, ensure};
-use import_core::vmware::ovf::Choice;
-use import_core::vmware::{Content, Disk, Guest, manifest, ovf, paths, vmx};
 use std::collections::BTreeSet;
 use std::path::Path;
+use vmware_core::ovf::Choice;
+use vmware_core::{Content, Disk, Guest, manifest, ovf, paths, vmx};
 
 pub struct Vm {
     pub guest: Guest,

@@ -7,9 +7,9 @@ use anyhow::{Context, bail, ensure};
 use cloud_api::IdOf;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::VolumeSpec;
-use import_core::vmware::Slot;
 use rados::Local;
 use std::time::Duration;
+use vmware_core::Slot;
 
 /// The keys of a volume's metadata that say which disk it is, and of which files it is a copy.
 const DISK_KEY: &str = "vmware_disk";

@@ -93,6 +93,30 @@ pub struct Card {
     pub is_filtered: bool,
 }
 
+impl Card {
+    /// What an operator must know about its port. With `is_unfiltered`, a filtered card comes open.
+    pub fn notes(&self, is_unfiltered: bool) -> Vec<String> {
+        let key = &self.key;
+        let mut notes = Vec::new();
+        if self.mac.is_none() {
+            notes.push(format!("Its file has no MAC address for {key}, which gets a new one."));
+        }
+        if self.is_unplugged {
+            notes.push(format!("Its {key} is not connected at the start, so its port comes disabled."));
+        }
+
+        if self.is_filtered && is_unfiltered {
+            notes.push(format!("The firewall of {key} does not come: its port is not filtered."));
+        } else if self.is_filtered {
+            notes.push(format!(
+            "The firewall rules of {key} do not come, so its port comes closed. Give it a security group, or \
+             disable its port security."
+        ));
+        }
+        notes
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Firmware {
     #[default]

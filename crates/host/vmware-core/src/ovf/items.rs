@@ -2,9 +2,9 @@
 
 use super::disks;
 use super::xml::{Element, all, unit_bytes};
-use crate::vmware::guest::{Bus, Card, Content, Disk, Firmware, Guest, Slot, mac_address};
-use crate::vmware::settings::Settings;
-use crate::vmware::vmx;
+use crate::guest::{Bus, Card, Content, Disk, Firmware, Guest, Slot, mac_address};
+use crate::settings::Settings;
+use crate::vmx;
 use std::collections::BTreeMap;
 
 /// VMware allows some 400 devices.

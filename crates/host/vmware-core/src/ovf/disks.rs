@@ -1,7 +1,7 @@
 //! From a drive's `HostResource` by the `DiskSection` to a file of the `References`.
 
 use super::xml::{Element, all, unit_bytes};
-use crate::vmware::guest::Content;
+use crate::guest::Content;
 
 /// The attributes of a `<Disk>` and a `<File>` that are read, or that the disk's own file tells better.
 const KNOWN_ATTRIBUTES: &str = "diskId fileRef parentRef capacity capacityAllocationUnits allocationUnits format \

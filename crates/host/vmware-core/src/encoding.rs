@@ -20,7 +20,7 @@ fn declared<'b>(bytes: &'b [u8], key: &str) -> Option<&'b [u8]> {
 /// A byte order mark goes before that line, since an editor that saves the file anew does not correct it.
 pub fn decode(bytes: &[u8], key: &str) -> Result<String, String> {
     let label = declared(bytes, key).filter(|_| Encoding::for_bom(bytes).is_none());
-    let Some(label) = label else { return crate::text(bytes) };
+    let Some(label) = label else { return text(bytes) };
 
     let Some(encoding) = Encoding::for_label_no_replacement(label) else {
         return Err(format!(
@@ -32,7 +32,21 @@ pub fn decode(bytes: &[u8], key: &str) -> Result<String, String> {
     // The declaration was readable as ASCII, so the file is not in UTF-16.
     let encoding = if encoding.is_ascii_compatible() { encoding } else { UTF_8 };
     match encoding.decode_without_bom_handling_and_without_replacement(bytes) {
-        Some(text) => crate::text(text.as_bytes()),
+        Some(decoded) => text(decoded.as_bytes()),
         None => Err(format!("it is no text in {}, as it says: save it in that encoding", encoding.name())),
     }
+}
+
+/// A file's text. Windows' tools write a byte order mark, and PowerShell's `>` writes UTF-16.
+pub fn text(bytes: &[u8]) -> Result<String, String> {
+    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        String::from_utf16(&rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect::<Vec<_>>())
+            .ok()
+    };
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
+    };
+    Ok(text.ok_or("it is no text in UTF-8 or UTF-16")?.replace("\r\n", "\n").replace('\r', "\n"))
 }

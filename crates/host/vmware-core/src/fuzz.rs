@@ -4,8 +4,8 @@ use super::descriptor::{self, Data};
 use super::{Content, Guest, Hardware, Virtio, manifest, ovf, paths, v2v, vmx};
 use std::collections::BTreeSet;
 
-pub const VMX: &str = include_str!("../../tests/samples/books.vmx");
-pub const OVF: &str = include_str!("../../tests/samples/books.ovf");
+pub const VMX: &str = include_str!("../tests/samples/books.vmx");
+pub const OVF: &str = include_str!("../tests/samples/books.ovf");
 pub const DESCRIPTOR: &str = "# Disk DescriptorFile\nversion=1\nencoding=\"UTF-8\"\nCID=7e8f4a1c\n\
     parentCID=ffffffff\ncreateType=\"vmfs\"\n\nRW 2048 VMFS \"books-flat.vmdk\"\nRW 8 ZERO\n\
     RDONLY 16 FLAT \"parts\\a=b.vmdk\" 4\nRW 128 SPARSE \"books-s001.vmdk\"\n\nddb.adapterType = \"lsilogic\"\n";
