@@ -62,6 +62,38 @@ pub fn query_host(ctx: &Ctx<'_>, host: &str, server: &str, about: QuestionKind) 
     match ctx.local.hosts.query(ctx.now, id, host, server, about) {
         QueryStatus::Answered(result) => result.map_err(|why| Fault::conflict(why).into()),
         QueryStatus::Pending => Err(Halt::Wait(vec![Topic::Reply(id).id()])),
-        QueryStatus::NoAnswer => Err(Fault::busy(format!("Host {host} does not answer.")).into()),
+        QueryStatus::NoAnswer => Err(no_answer(host).into()),
     }
+}
+
+fn no_answer(host: &str) -> Fault {
+    Fault::busy(format!("Host {host} does not answer."))
+}
+
+/// The same for several hosts at once. The request goes on when each has answered, or is given up.
+pub fn query_hosts(
+    ctx: &Ctx<'_>,
+    hosts: &[&str],
+    server: &str,
+    about: &QuestionKind,
+) -> Result<Vec<Result<Value, Fault>>, Halt> {
+    let first = u64::from_le_bytes(ctx.request.random[..8].try_into().unwrap_or_default());
+    let numbered = || (0..).map(|n| first.wrapping_add(n)).zip(hosts);
+
+    let mut awaited = Vec::new();
+    for (id, host) in numbered() {
+        if ctx.local.hosts.is_pending(ctx.now, id, host, server, about.clone()) {
+            awaited.push(Topic::Reply(id).id());
+        }
+    }
+    if !awaited.is_empty() {
+        return Err(Halt::Wait(awaited));
+    }
+
+    let reply =
+        |(id, host): (u64, &&str)| match ctx.local.hosts.query(ctx.now, id, host, server, about.clone()) {
+            QueryStatus::Answered(result) => result.map_err(Fault::conflict),
+            QueryStatus::Pending | QueryStatus::NoAnswer => Err(no_answer(host)),
+        };
+    Ok(numbered().map(reply).collect())
 }

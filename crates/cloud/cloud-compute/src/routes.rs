@@ -4,7 +4,7 @@ use crate::guests::{consoles, diagnostics, password, tpm, uefi};
 use crate::hosts::{agents, aggregates, desired, fence, hypervisors};
 use crate::input::refusal;
 use crate::migration::migration_api;
-use crate::operator::{self, level, metrics, saved, steward, tls};
+use crate::operator::{self, level, measured, metrics, saved, steward, tls};
 use crate::resources::{flavors, groups, keys, quotas, usage};
 use crate::servers::{self, attach, create, events, history, lists};
 use crate::snapshots::{restores, server_snapshots};
@@ -74,11 +74,17 @@ pub const ROUTES: &[Route<Entry>] = &[
     change(Get, "/format-level", under(rule::FORMAT_LEVEL_SHOW), level::show),
     post("/format-level/finalize", rule::FORMAT_LEVEL_FINALIZE, level::finalize),
     // Prometheus.
-    get("/metrics", rule::METRICS_SHOW, metrics::admit),
+    Route {
+        method: Get,
+        path: "/metrics",
+        entry: Entry::new(under(rule::METRICS_SHOW), Run::Leader(metrics::admit)),
+    },
     // The operator's web pages.
     route!(Get, "/operator", rule::OPERATOR_SHOW, operator::admit),
     route!(Post as Read, "/operator/cluster", rule::OPERATOR_CHANGE_CLUSTER, operator::admit),
     route!(Get as Leader, "/operator/health", rule::OPERATOR_SHOW, steward::health),
+    route!(Get as Leader, "/operator/hosts", rule::OPERATOR_SHOW, measured::statuses),
+    route!(Get as Leader, "/operator/hosts/{host}/usage", rule::OPERATOR_SHOW, measured::of_host),
     route!(Get, "/operator/disks", rule::OPERATOR_BACKUP, steward::inventory),
     route!(Get, "/operator/records", rule::OPERATOR_BACKUP, operator::admit_backup),
     route!(Post as Leader, "/operator/servers/{server_id}/freeze", rule::OPERATOR_BACKUP, steward::freeze),
@@ -94,7 +100,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/backup-rights", rule::BACKUP_RIGHTS, steward::backup_rights),
     route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, operator::drain),
     route!(Delete, "/operator/members/{name}", rule::OPERATOR_REMOVE_MEMBER, operator::remove_member),
-    route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, diagnostics::usage),
+    route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, measured::of_server),
     // Snapshots of servers.
     route!(Get, "/servers/{server_id}/snapshots", rule::SERVERS, server_snapshots::list),
     route!(Post, "/servers/{server_id}/snapshots", rule::SERVERS_ACTION, server_snapshots::create),

@@ -3,6 +3,7 @@
 use crate::{compute, volume};
 use cloud_state::metrics::{Gauge, Samples, count, sample};
 
+pub use cloud_state::compute::MeasuredUsage;
 pub use cloud_state::metrics::Snapshot;
 
 /// The page's path.

@@ -46,6 +46,7 @@ pub(crate) fn signer(ctx: &Ctx<'_>, all: &Tables, key: &UserCredential) -> Optio
         audit: vec![URL_SAFE_NO_PAD.encode(&ctx.random()[..16])],
         credential: delegation(key, "app_cred_id"),
         trust: delegation(key, "trust_id"),
+        session_end: None,
     };
 
     // A key's user writes its blob, so the delegation that it names may be somebody else's.

@@ -39,6 +39,25 @@ pub struct Proven {
     credential: Option<String>,
     /// The time step of its passcode.
     passcode_step: Option<u64>,
+    /// The session's token that the new one follows.
+    renews: Option<Token>,
+}
+
+/// A login with `?session` is a browser's. Its token can be renewed by another such login, so it ends only
+/// when it is no longer used, or at its `session_end`.
+fn wants_session(ctx: &Ctx<'_>) -> bool {
+    ctx.request.query("session").is_some()
+}
+
+/// Only a user's own proof begins a session. Otherwise each stolen token could be made to last longer.
+fn session_end(ctx: &Ctx<'_>, state: &State, proven: &Proven) -> Option<u64> {
+    if let Some(renewed) = &proven.renews {
+        return renewed.session_end;
+    }
+
+    let is_own_proof = proven.parent.is_none() && proven.credential.is_none();
+    let begins = wants_session(ctx) && is_own_proof && state.level() >= CloudLevel::V5;
+    begins.then(|| micros(ctx.now) + ctx.local.options.session_lifetime * 1_000_000)
 }
 
 impl Proven {
@@ -52,6 +71,7 @@ impl Proven {
             only: None,
             credential: None,
             passcode_step: None,
+            renews: None,
         }
     }
 }
@@ -160,7 +180,9 @@ fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt>
     // (An application credential opens one project with some roles. No token that follows from it opens
     // more.)
     let only = token.credential.is_some().then(|| token.scope.clone());
-    let until = Some(token.expires);
+    let session_end = token.session_end.filter(|_| wants_session(ctx));
+    let until = Some(token.expires.max(session_end.unwrap_or(0)));
+    let renews = session_end.map(|_| token.clone());
     let parent = token.audit.into_iter().next();
     Ok(Proven {
         user: token.user,
@@ -170,6 +192,7 @@ fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt>
         only,
         credential: token.credential,
         passcode_step: None,
+        renews,
     })
 }
 
@@ -207,6 +230,7 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
         user: credential.user.clone(),
         methods: vec!["application_credential".to_owned()],
         until: credential.expires,
+        renews: None,
         parent: None,
         only: Some(Scope::Project(credential.project.clone())),
         credential: Some(credential.id.clone()),
@@ -456,7 +480,13 @@ pub fn issue(
     let issued = micros(ctx.now);
     let expires = issued + ctx.local.options.expiration * 1_000_000;
     let random = ctx.random();
-    let audit = [Some(URL_SAFE_NO_PAD.encode(&random[..16])), proven.parent].into_iter().flatten().collect();
+    let session_end = session_end(ctx, state, &proven).filter(|_| trust.is_none());
+
+    // A renewed token keeps its id, so that a logout ends the earlier ones, too.
+    let audit = match proven.renews.filter(|renewed| renewed.scope == scope && trust.is_none()) {
+        Some(renewed) => renewed.audit,
+        None => [Some(URL_SAFE_NO_PAD.encode(&random[..16])), proven.parent].into_iter().flatten().collect(),
+    };
     let token = Token {
         user: trust.filter(|trust| trust.impersonation).map_or(proven.user, |trust| trust.trustor.clone()),
         scope,
@@ -470,6 +500,7 @@ pub fn issue(
         audit,
         credential: proven.credential,
         trust: trust.map(|trust| trust.id.clone()),
+        session_end,
     };
 
     // (Whether he may go there, the token's own check tells.)

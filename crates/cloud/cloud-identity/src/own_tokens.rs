@@ -25,6 +25,7 @@ pub fn admin_token(all: &Tables, user: &str, project: &str, now: Utime, random: 
         audit: vec![URL_SAFE_NO_PAD.encode(audit)],
         credential: None,
         trust: None,
+        session_end: None,
     };
     all.caller(&token, now)?.is_admin().then(|| token.seal(&all.keys, *iv))
 }

@@ -40,6 +40,7 @@ pub fn view(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: bool) -
         audit_ids: token.audit.clone(),
         expires_at: time(token.expires),
         issued_at: time(token.issued),
+        session_ends_at: token.session_end.map(time),
         trust: trust.map(|trust| TokenTrust {
             id: trust.id.clone(),
             impersonation: trust.impersonation,
@@ -121,7 +122,9 @@ pub fn revoke(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let token = subject(ctx, state).ok_or_else(unknown)?;
     state.identity.caller(&token, ctx.now).ok_or_else(unknown)?;
     if let Some(audit) = token.audit.into_iter().next() {
-        state.identity.revoked.put(Revoked { audit, until: token.expires });
+        // All tokens of a session have this id.
+        let until = token.expires.max(token.session_end.unwrap_or(0));
+        state.identity.revoked.put(Revoked { audit, until });
     }
 
     Ok(NoContent::EMPTY)

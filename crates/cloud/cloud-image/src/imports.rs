@@ -5,12 +5,12 @@ use crate::limits::{self, Resource};
 use crate::policy as rule;
 use crate::visibility::find;
 use cloud_api::image::imports::{
-    ImportImage, ImportInfo, ImportMethod, ImportMethods, Task, TaskInput, TaskMethod, TaskRequest,
-    TaskStatus, Tasks,
+    Catalog, CatalogImage, ImportImage, ImportInfo, ImportMethod, ImportMethods, Task, TaskInput, TaskMethod,
+    TaskRequest, TaskStatus, Tasks,
 };
 use cloud_api::{Accepted, Success};
 use cloud_state::identity::AssignmentTarget;
-use cloud_state::image::{Image, ImagesBy, Import, Status, Writer};
+use cloud_state::image::{Checksum, Image, ImagesBy, Import, Status, Writer};
 use cloud_state::{Ctx, Halt, State, ToChange};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -29,6 +29,30 @@ pub fn info(ctx: &Ctx<'_>, _: &State) -> Result<Success<ImportInfo>, Halt> {
     let description = "Import methods available.".into();
     let value_type = "array".into();
     Ok(Success::new(ImportInfo { methods: ImportMethods { description, value_type, value: methods(ctx) } }))
+}
+
+/// `GET /v2/info/catalog`.
+pub fn catalog(ctx: &Ctx<'_>, _: &State) -> Result<Success<Catalog>, Halt> {
+    let options = &ctx.local.options.images;
+    let images = options.catalog().into_iter().map(|image| CatalogImage {
+        checksum: image.checksum.as_str().to_owned(),
+        id: image.id,
+        name: image.name,
+        uri: image.uri,
+    });
+    Ok(Success::new(Catalog { allows_downloads: options.allows_downloads(), images: images.collect() }))
+}
+
+fn parse_checksum(ctx: &Ctx<'_>, state: &State, method: ImportMethod, text: &str) -> Result<Checksum, Fault> {
+    if method != ImportMethod::Download {
+        return Err(Fault::bad_request("Only the import method web-download takes a checksum."));
+    }
+    state.check_level(CloudLevel::V5, "a download's checksum")?;
+
+    let refuse = |why: &str| Fault::bad_request(format!("The checksum is refused: {why}."));
+    let checksum = Checksum::parse(text).map_err(refuse)?;
+    ctx.local.options.images.check_list(&checksum).map_err(|why| refuse(&why))?;
+    Ok(checksum)
 }
 
 fn begin_download(
@@ -83,10 +107,14 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Acc
         }
     };
 
+    let checksum = body.method.checksum.map(|text| parse_checksum(ctx, state, body.method.name, &text));
+    let checksum = checksum.transpose()?;
+
     image.import = (state.level() >= CloudLevel::V2).then(|| Import {
         id: ctx.new_uuid(),
         ended: uri.is_none().then_some(now),
         uri,
+        checksum,
         user: ctx.caller().token.user.clone(),
         request: ctx.request.id.clone(),
         failure: None,
@@ -116,7 +144,8 @@ pub fn tasks(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tasks>, Halt> {
         };
 
         let name = if import.uri.is_some() { ImportMethod::Download } else { ImportMethod::Staged };
-        let import_req = TaskRequest { method: TaskMethod { name, uri: import.uri } };
+        let checksum = import.checksum.map(|checksum| checksum.as_str().to_owned());
+        let import_req = TaskRequest { method: TaskMethod { name, uri: import.uri, checksum } };
         Task {
             id: import.id,
             task_type: "api_image_import".into(),

@@ -35,9 +35,12 @@ mod work;
 
 pub use cloud_state::image::Content;
 pub use cloud_state::image::ImageJob;
-pub use cloud_state::image::{Flow, Host, ImageOptions, Url, Visibility, Writer};
+pub use cloud_state::image::{
+    Algorithm, Checksum, Digest, Flow, Host, ImageOptions, Url, Visibility, Writer,
+};
 pub use data::takes_bytes;
 pub use disk::{Copied, begin_copy, disk, is_copied, packing};
+pub use limits::check_room;
 
 use cloud_state::Service;
 use http_core::Form;

@@ -1,5 +1,5 @@
-//! The identity service's limits for images. As in Glance, a file that was admitted may take its project past
-//! a limit of size; the next one is refused.
+//! The identity service's limits for images. As in Glance, an upload that was admitted may take its project
+//! past a limit of size; the next one is refused. A download ends at that limit.
 
 use cloud_api::Success;
 use cloud_api::image::imports::{Usage, Usages};
@@ -43,6 +43,16 @@ pub fn check(state: &State, project: &str, resources: &[Resource]) -> Result<(),
         413,
         format!("Project {project} has reached its limit of {limit} for {name}: it uses {usage}."),
     ))
+}
+
+/// Refuses a downloaded file of so many bytes, if the project has no room for it.
+pub fn check_room(state: &State, project: &str, bytes: u64) -> Result<(), String> {
+    match usage(state, project, Resource::Size) {
+        Some((name, Usage { limit, usage })) if usage + bytes.div_ceil(1 << 20) > limit => Err(format!(
+            "The file is too large for the project's quota: {name} is {limit} MiB, and {usage} MiB are in use."
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// `GET /v2/info/usage`.

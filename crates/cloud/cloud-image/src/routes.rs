@@ -56,6 +56,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Put, "/v2/images/{image_id}/members/{member_id}", rule::GET_IMAGE, members::answer),
     route!(Delete, "/v2/images/{image_id}/members/{member_id}", rule::GET_IMAGE, members::remove),
     route!(Get, "/v2/info/import", rule::GET_VERSIONS, imports::info),
+    route!(Get, "/v2/info/catalog", rule::GET_VERSIONS, imports::catalog),
     read("/v2/info/stores", under(rule::GET_VERSIONS), data::stores),
     read("/v2/info/stores/detail", under(rule::GET_VERSIONS), data::stores),
     route!(Get, "/v2/info/usage", rule::GET_VERSIONS, limits::show),

@@ -39,7 +39,8 @@ fn desired_job(state: &State, image: &Image, now: Timestamp) -> Option<ImageJob>
         Some(Writer::Download { uri }) => {
             let format = image.file_format().to_owned();
             let project = image.owner.clone();
-            Some(ImageJob::Download { image: id, uri: uri.clone(), format, project })
+            let checksum = image.import.as_ref().and_then(|import| import.checksum.clone());
+            Some(ImageJob::Download { image: id, uri: uri.clone(), checksum, format, project })
         }
         None => None,
     }
@@ -108,14 +109,19 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
             image.why = Some(why.clone());
         }
         (ImageJob::Download { .. }, JobOutcome::Stored(content)) => {
-            stored(&mut image, content, now);
-            end_import(&mut image, None, now);
+            // Another file may have taken the room since the download's last look.
+            match crate::limits::check_room(state, &image.owner, content.size) {
+                Ok(()) => {
+                    stored(&mut image, content, now);
+                    end_import(&mut image, None, now);
+                }
+                Err(why) => fail_import(&mut image, why, now),
+            }
         }
         (ImageJob::Download { .. }, JobOutcome::Failed { why, again })
             if !again || now.since(image.since) > COPY_TIMEOUT =>
         {
-            (image.status, image.writer, image.why, image.updated) = (Status::Queued, None, None, now);
-            end_import(&mut image, Some(why.clone()), now);
+            fail_import(&mut image, why.clone(), now);
         }
         (_, JobOutcome::Failed { why, .. }) if image.why.as_ref() != Some(why) => {
             image.why = Some(why.clone())
@@ -124,6 +130,14 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     }
 
     state.image.images.put(image);
+}
+
+fn fail_import(image: &mut Image, why: String, now: Timestamp) {
+    image.status = Status::Queued;
+    image.writer = None;
+    image.why = None;
+    image.updated = now;
+    end_import(image, Some(why), now);
 }
 
 fn end_import(image: &mut Image, failure: Option<String>, now: Timestamp) {

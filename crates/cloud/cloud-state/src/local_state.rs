@@ -24,6 +24,8 @@ pub struct Options {
     pub password_hash_rounds: u32,
     /// `[token] expiration`: a token's life, in seconds.
     pub expiration: u64,
+    /// `[token] session_lifetime`: for how many seconds after its login a session's token can be renewed.
+    pub session_lifetime: u64,
     /// `[fernet_tokens] max_active_keys`.
     pub max_active_keys: usize,
     /// `[security_compliance]`.
@@ -81,6 +83,7 @@ impl Default for Options {
         Options {
             password_hash_rounds: 12,
             expiration: 3600,
+            session_lifetime: 12 * 3600,
             max_active_keys: 3,
             passwords: PasswordRules::default(),
             openid: None,

@@ -2,6 +2,7 @@
 //! dashboards and alerts work.
 
 use crate::State;
+use crate::compute::MeasuredUsage;
 use crate::storage::Health;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -13,6 +14,7 @@ pub struct Snapshot {
     pub state: State,
     /// By backend.
     pub backends: BTreeMap<String, Health>,
+    pub usage: MeasuredUsage,
 }
 
 /// The values of a gauge's labels, in their order, and the number.

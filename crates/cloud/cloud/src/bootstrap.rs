@@ -13,6 +13,7 @@ use cloud_core::compute::TlsSettings;
 use cloud_core::identity::BootstrapOptions;
 use cloud_core::identity::Provider;
 use cloud_core::identity::administrators::AdminLogin;
+use cloud_core::image::ImageOptions;
 use cloud_core::members::Secrets;
 use cloud_core::storage::Owner;
 use cloud_core::{Cloud, HostFailure, Options};
@@ -61,7 +62,7 @@ fn cpu_choice(file: &ConfFile) -> Result<Option<CpuChoice>, BadCpuChoice> {
 /// and the sections about storage.
 pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
     let path = dir.join(folder::OPTIONS);
-    let mut options = Options::default();
+    let mut options = Options { images: ImageOptions::standard(), ..Options::default() };
     if !path.exists() {
         return Ok((options, Definitions::default()));
     }
@@ -91,10 +92,11 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                     options.password_hash_rounds = rounds;
                 }
                 ("token", "expiration") => options.expiration = number?.max(1).into(),
+                ("token", "session_lifetime") => options.session_lifetime = number?.into(),
                 ("fernet_tokens", "max_active_keys") => options.max_active_keys = number?.max(2) as usize,
                 ("security_compliance", _) => options.passwords.set(key, value).map_err(wrong)?,
                 ("oslo_policy" | "resource", _) => options.roles.set(section, key, value).map_err(wrong)?,
-                ("image_format" | "import_filtering_opts", _) => {
+                ("image_format" | "import_filtering_opts" | "image_catalog", _) => {
                     options.images.set(section, key, value).map_err(wrong)?;
                 }
                 ("DEFAULT", "global_physnet_mtu")

@@ -203,7 +203,7 @@ async fn store(
         ownership.run_in_images(work).await
     });
 
-    let passed = pass(&mut body, claim, &Stop::default(), to).await;
+    let passed = pass(&mut body, claim, (), &Stop::default(), to).await;
     let filled = is_filled.await;
     if let (Ok(Some(finding)), Ok(Ok(content))) = (&passed, &filled) {
         let verdict = report_end(shell, ticket, &Ok(finding.applied_to(content.clone()))).await;

@@ -11,6 +11,7 @@ use backup_core::Key;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cloud_core::audit::{AuditEntry, LoginEntry};
+use cloud_core::metrics::MeasuredUsage;
 use cloud_core::storage::{Backend, Storage};
 use cloud_core::{members, metrics};
 use http::{Body, Limits, Reply};
@@ -157,20 +158,37 @@ async fn scrape(shell: &Shell, mut request: Request) -> Answer {
         request.headers = vec![("x-auth-token".into(), token.to_owned())];
     }
 
-    let mut answer = shell.requests.request(request).await;
-    if answer.status == 200 {
-        let snapshot = shell.requests.raft_group.machine().metrics();
-        let mut page = String::new();
-        for (n, line) in metrics::page(&snapshot).enumerate() {
-            page += &line;
-            if n % LINES_AT_ONCE == 0 {
-                tokio::task::yield_now().await;
-            }
+    let mut usage = MeasuredUsage::default();
+    let mut answer = loop {
+        let marker = usage.servers.keys().next_back().map_or("", String::as_str);
+        request.query = format!("{}={marker}", MeasuredUsage::MARKER);
+        System::random(&mut request.random);
+        let answer = shell.requests.request(request.clone()).await;
+        if answer.status != 200 {
+            return answer;
         }
 
-        answer.headers.push(("content-type".into(), "text/plain; version=0.0.4; charset=utf-8".into()));
-        answer.body = page.into();
+        // A leader of release 0.5 sends no body.
+        let part: MeasuredUsage = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let is_last = part.servers.len() < MeasuredUsage::PAGE;
+        usage.servers.extend(part.servers);
+        usage.hosts = part.hosts;
+        if is_last {
+            break answer;
+        }
+    };
+
+    let snapshot = shell.requests.raft_group.machine().metrics(usage);
+    let mut page = String::new();
+    for (n, line) in metrics::page(&snapshot).enumerate() {
+        page += &line;
+        if n % LINES_AT_ONCE == 0 {
+            tokio::task::yield_now().await;
+        }
     }
 
+    answer.headers.retain(|(name, _)| name != "content-type");
+    answer.headers.push(("content-type".into(), "text/plain; version=0.0.4; charset=utf-8".into()));
+    answer.body = page.into();
     answer
 }

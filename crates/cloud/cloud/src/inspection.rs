@@ -18,6 +18,25 @@ pub struct Claim<'a> {
     pub is_enforced: bool,
 }
 
+/// A further check of a file.
+pub trait Guard {
+    fn feed(&mut self, piece: &[u8]) -> Result<(), Fault>;
+
+    /// After the last piece.
+    fn finish(self) -> Result<(), Fault>;
+}
+
+/// An upload has none.
+impl Guard for () {
+    fn feed(&mut self, _: &[u8]) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    fn finish(self) -> Result<(), Fault> {
+        Ok(())
+    }
+}
+
 /// The size of the disk in a file, or why it gives none.
 pub struct Finding(Result<u64, String>);
 
@@ -37,6 +56,7 @@ impl Finding {
 pub async fn pass(
     body: &mut Body,
     claim: Claim<'_>,
+    mut guard: impl Guard,
     stop: &Stop,
     to: mpsc::Sender<Option<Bytes>>,
 ) -> Result<Option<Finding>, Fault> {
@@ -48,6 +68,7 @@ pub async fn pass(
     let format = claim.format.parse::<Format>().map_err(|e| e.to_string());
     let mut inspector = format.map(|format| Inspector::new(Some(format)));
     while let Some(piece) = body.next().await? {
+        guard.feed(&piece)?;
         if let Ok(Err(refused)) = inspector.as_mut().map(|inspector| inspector.feed(&piece)) {
             inspector = Err(refused.to_string());
         }
@@ -57,6 +78,7 @@ pub async fn pass(
         }
     }
 
+    guard.finish()?;
     let size =
         inspector.and_then(|inspector| Ok(inspector.finish().map_err(|e| e.to_string())?.virtual_size));
     enforce(size.as_ref().err())?;

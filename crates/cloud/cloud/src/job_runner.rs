@@ -7,7 +7,7 @@ use crate::disks::{
     Fail, Stop, backups, exports, files, hosts, identity, manage, moves, overwrite, replace, revert, rights,
     server_snapshots, servers, volumes,
 };
-use crate::downloads::{Downloads, download};
+use crate::downloads::{Downloads, WantedFile, download};
 use crate::fencing::{Fencing, Leadership};
 use crate::host_probe;
 use crate::requests::Requests;
@@ -236,9 +236,9 @@ impl JobRunner {
                     .run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
                 return stored.await.map(JobOutcome::Stored);
             }
-            O::Download { image, uri, format, project } => {
-                let options = self.requests.raft_group.machine().local().options.images.clone();
-                let download = download(leader, &options, [image, uri, format], stop);
+            O::Download { image, uri, checksum, format, project } => {
+                let file = WantedFile { image, uri, checksum, format, project: project.clone() };
+                let download = download(leader, &self.requests, file, stop);
                 let content = self.downloads.admit(&project, download).await.transpose()?;
                 return Ok(content.map_or(JobOutcome::Later(RETRY), JobOutcome::Stored));
             }

@@ -45,6 +45,7 @@ pub mod keystone_hashes;
 mod large_bodies;
 mod openid;
 mod operator_login;
+mod own_addresses;
 mod ownership;
 mod passwords;
 mod peers;

@@ -77,13 +77,36 @@ impl Folder {
         self.server(id).join("usage")
     }
 
-    /// Makes a server's folder.
-    pub fn add(&self, id: Uuid) -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(0o700).create(self.server(id))
+    /// The folder with the rings of servers that have left. The cloud adds them to the graphs.
+    pub fn former_rings(&self) -> PathBuf {
+        self.0.join("former-usage")
     }
 
-    /// Removes a server's folder.
+    pub fn former_usage(&self, id: Uuid) -> PathBuf {
+        self.former_rings().join(id.to_string())
+    }
+
+    /// The ring of the host's own samples.
+    pub fn host_usage(&self) -> PathBuf {
+        self.0.join("usage")
+    }
+
+    /// Makes a server's folder. A server that returns gets its ring back.
+    pub fn add(&self, id: Uuid) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(self.server(id))?;
+
+        // Most servers have none, and a lost ring is only a gap in a graph.
+        let _ = fs::rename(self.former_usage(id), self.usage(id));
+        Ok(())
+    }
+
+    /// Removes a server's folder, and keeps its ring.
     pub fn remove(&self, id: Uuid) -> io::Result<()> {
+        if self.usage(id).exists() {
+            let made = DirBuilder::new().recursive(true).mode(0o700).create(self.former_rings());
+            let _ = made.and_then(|()| fs::rename(self.usage(id), self.former_usage(id)));
+        }
+
         fs::remove_dir_all(self.server(id))
     }
 

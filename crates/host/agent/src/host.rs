@@ -13,7 +13,7 @@ use uuid::Uuid;
 pub const REPLY_BYTES: usize = 100 << 10;
 
 /// A line of `/proc/meminfo`, in MiB.
-fn meminfo_mib(text: &str, name: &str) -> Option<u64> {
+pub fn meminfo_mib(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|l| l.strip_prefix(name))?;
     Some(line.split_whitespace().next()?.parse::<u64>().ok()? / 1024)
 }
@@ -99,6 +99,7 @@ pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Valu
             Err(e) => Err(format!("The console cannot be read: {e}")),
         },
         QuestionKind::Usage(seconds) => Ok(serde_json::json!(crate::usage::read(folder, server()?, seconds))),
+        QuestionKind::HostUsage(seconds) => Ok(json!(crate::usage::read_ring(&folder.host_usage(), seconds))),
         // Only a cloud of release adac8ea brings such a question here.
         _ => Err("This needs a newer cloud.".to_owned()),
     }

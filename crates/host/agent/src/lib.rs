@@ -16,6 +16,7 @@ mod cpus;
 mod flags;
 mod folder;
 mod host;
+mod host_usage;
 mod hypervisor;
 mod isolation;
 mod key;
@@ -35,6 +36,7 @@ mod superseded;
 mod tpm;
 mod trust;
 mod uefi;
+mod updates;
 mod usage;
 mod vnc;
 

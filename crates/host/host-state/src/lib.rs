@@ -513,6 +513,8 @@ pub enum QuestionKind {
     Thaw,
     /// The [`usage::Point`]s of so many seconds. From format level 3 on.
     Usage(u32),
+    /// The same of the host itself. The question names no server. From format level 5 on.
+    HostUsage(u32),
 }
 
 /// A host thaws a guest by itself after so long.

@@ -1,5 +1,5 @@
-//! A server's use of its processors, memory, disks and network over time. Its host keeps a ring of
-//! [`Sample`]s.
+//! The use of processors, memory, disks and network over time. A host keeps a ring of [`Sample`]s for each
+//! server, and one for itself.
 
 use crate::diagnostics::{Counters, Figures};
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,29 @@ pub struct HostLoad {
     /// Linux's `MemAvailable`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub available_mib: Option<u64>,
+    /// The newest point of each guest.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub usage: BTreeMap<String, Point>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<HostStatus>,
+}
+
+/// What a host runs, and how busy it is.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostStatus {
+    /// That of its agent.
+    pub version: String,
+    pub kernel: String,
+    /// None before its second sample.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu_percent: Option<u64>,
+    /// In bytes.
+    pub memory_used: u64,
+    /// Packages that `apt` would upgrade. None if that is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub updates: Option<u64>,
+    pub security_updates: u64,
+    pub needs_reboot: bool,
 }
 
 /// Gives the load of one guest.
@@ -65,7 +88,7 @@ pub type Point = [u64; 7];
 
 /// As a [`Point`], but with totals since the guest's start. That of the processors is their mean, in ns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sample([u64; 7]);
+pub struct Sample(pub [u64; 7]);
 
 impl Sample {
     /// In the ring: each number in little endian.
@@ -91,6 +114,11 @@ impl Sample {
         (slot * Sample::BYTES as u64, self.0.iter().flat_map(|number| number.to_le_bytes()).collect())
     }
 
+    /// The means since the sample before it.
+    pub fn point_since(self, before: Sample) -> Option<Point> {
+        Some(mean(&[(self.0[0], self.growth_since(before)?)]))
+    }
+
     /// Nothing if samples are missing in between, or the guest has started anew.
     fn growth_since(self, before: Sample) -> Option<[u64; 7]> {
         let mut growth = [0; 7];
@@ -100,6 +128,15 @@ impl Sample {
         growth[2] = self.0[2].saturating_mul(growth[0]);
         (1..=3 * INTERVAL_SECONDS).contains(&growth[0]).then_some(growth)
     }
+}
+
+/// One point for some times, each with the growth until then.
+fn mean(all: &[(u64, [u64; 7])]) -> Point {
+    let sum = |n: usize| all.iter().fold(0u64, |sum, (_, growth)| sum.saturating_add(growth[n]));
+    let mut point: Point = std::array::from_fn(|n| sum(n) / sum(0));
+    point[0] = all[0].0;
+    point[1] /= 10_000_000;
+    point
 }
 
 /// The last `seconds` of a ring, in at most [`POINTS_MAX`] steps and a begun one.
@@ -116,13 +153,6 @@ pub fn points(ring: &[u8], now: u64, seconds: u64) -> Vec<Point> {
         samples.windows(2).filter_map(|two| Some((two[1].0[0], two[1].growth_since(two[0])?))),
     );
     let step = seconds.div_ceil(POINTS_MAX).max(1);
-
-    let mean = |all: &[(u64, [u64; 7])]| {
-        let sum = |n: usize| all.iter().fold(0u64, |sum, (_, growth)| sum.saturating_add(growth[n]));
-        let mut point: Point = std::array::from_fn(|n| sum(n) / sum(0));
-        (point[0], point[1]) = (all[0].0, point[1] / 10_000_000);
-        point
-    };
     grown.chunk_by(|a, b| a.0 / step == b.0 / step).map(mean).collect()
 }
 

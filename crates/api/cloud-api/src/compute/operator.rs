@@ -7,6 +7,9 @@ use crate::{
     response,
 };
 
+/// Bytes, or a time. Both pass the bound of a [`Count`].
+type Figure = Between<0, { i64::MAX }>;
+
 choice! {
     /// The steps that replace the cloud's CAs: new ones are trusted, then used, and then trusted alone.
     pub enum CaStep {
@@ -17,7 +20,7 @@ choice! {
 }
 
 request! {
-    /// The query of `GET /servers/{server_id}/usage`.
+    /// The query of `GET /servers/{server_id}/usage` and `GET /operator/hosts/{host}/usage`.
     pub struct UsageQuery: Closed {
         /// An hour by default.
         seconds: Option<Between<60, 604_800>>,
@@ -78,6 +81,19 @@ request! {
         /// Millicores, by the servers' ids.
         guests: MapOf<Text<1, 255>, Count<0>, 10_000>,
         available_mib: Option<Count<0>>,
+        /// The newest `host_state::usage::Point` of each guest.
+        usage: Defaulted<MapOf<Text<1, 255>, List<Figure, 7>, 10_000>>,
+        status: Option<ReportStatus>,
+    }
+    /// As `host_state::usage::HostStatus`.
+    pub struct ReportStatus: Open {
+        version: Text<1, 64>,
+        kernel: Text<0, 64>,
+        cpu_percent: Option<Count<0>>,
+        memory_used: Figure,
+        updates: Option<Count<0>>,
+        security_updates: Defaulted<Count<0>>,
+        needs_reboot: Defaulted<Flag>,
     }
 }
 
@@ -126,6 +142,27 @@ response! {
         written: u64,
         received: u64,
         sent: u64,
+    }
+
+    /// Of `GET /operator/hosts`: those that have reported in the last minutes.
+    pub struct HostStatuses {
+        hosts: Vec<HostStatus>,
+    }
+
+    /// What a compute host runs, and how busy it is.
+    pub struct HostStatus: Decode {
+        name: String,
+        /// That of its agent.
+        version: String,
+        kernel: String,
+        /// Of all its processors, in the last half minute.
+        cpu_percent: Option<u64>,
+        /// Bytes that programs cannot get without swapping.
+        memory_used: u64,
+        /// Packages that `apt` would upgrade. Null if that is not known.
+        updates: Option<u64>,
+        security_updates: u64,
+        needs_reboot: bool,
     }
 
     /// Of `GET /operator/health`.

@@ -18,6 +18,8 @@ response! {
         audit_ids: Vec<String>,
         expires_at: Timestamp,
         issued_at: Timestamp,
+        /// A session's token can be exchanged for a newer one until then.
+        session_ends_at: Omit<Timestamp> as "loligo:session_ends_at",
         trust: Omit<TokenTrust> as "OS-TRUST:trust",
         system: Omit<SystemScope>,
         domain: Omit<NamedDomain>,

@@ -20,6 +20,8 @@ request! {
     pub struct ImportSource: Open {
         name: ImportMethod,
         uri: Option<Text<1, 4096>>,
+        /// The SHA-256 or SHA-512 that a downloaded file must have, or the URL of a file that lists it.
+        checksum: Option<Text<1, 4096>> as "loligo:checksum",
     }
 }
 
@@ -39,7 +41,7 @@ response! {
         tasks: Vec<Task>,
     }
     /// An import.
-    pub struct Task {
+    pub struct Task: Decode {
         id: String,
         task_type: String as "type",
         status: TaskStatus,
@@ -55,17 +57,30 @@ response! {
         updated_at: SecondsTimestamp,
     }
     /// What an import was asked to do.
-    pub struct TaskInput {
+    pub struct TaskInput: Decode {
         image_id: String,
         import_req: TaskRequest,
     }
     /// The request of an import.
-    pub struct TaskRequest {
+    pub struct TaskRequest: Decode {
         method: TaskMethod,
     }
-    pub struct TaskMethod {
+    pub struct TaskMethod: Decode {
         name: ImportMethod,
         uri: Omit<String>,
+        checksum: Omit<String> as "loligo:checksum",
+    }
+    /// `GET /v2/info/catalog`: the images that the operator offers for `web-download`.
+    pub struct Catalog: Decode {
+        /// False if the operator allows no source at all.
+        allows_downloads: bool,
+        images: Vec<CatalogImage>,
+    }
+    pub struct CatalogImage: Decode {
+        id: String,
+        name: String,
+        uri: String,
+        checksum: String,
     }
     /// `GET /v2/info/usage`.
     pub struct Usages {

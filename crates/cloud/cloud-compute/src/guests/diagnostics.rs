@@ -1,4 +1,4 @@
-//! Looks into a running guest: its counters, their history, and its crash dump.
+//! Looks into a running guest: its counters, and its crash dump.
 
 use crate::actions::action_steps::check;
 use crate::common::{self, find};
@@ -8,9 +8,7 @@ use cloud_api::compute::actions::NoArguments;
 use cloud_api::compute::diagnostics::{
     CpuDetails, Details, Diagnostics, DiskDetails, MemoryDetails, NicDetails,
 };
-use cloud_api::compute::operator::{Usage, UsagePoint, UsageQuery};
 use cloud_api::{Accepted, Success};
-use cloud_route::Query;
 use cloud_state::compute::{Server, VmState};
 use cloud_state::{Ctx, Halt, State, Timestamp};
 use host_state::diagnostics::{Counters, Figures};
@@ -121,27 +119,6 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<Diagnostics>, Ha
     let counters: Counters = serde_json::from_value(reply)
         .map_err(|e| Fault::conflict(format!("The counters of host {host} cannot be read: {e}")))?;
     Ok(Success::new(Diagnostics { counters: flat(&counters), details: details(ctx, state, s, &counters) }))
-}
-
-/// `GET /servers/{server_id}/usage`: what its present host has recorded.
-pub fn usage(ctx: &Ctx<'_>, state: &State, Query(query): Query<UsageQuery>) -> Result<Success<Usage>, Halt> {
-    let s = find(ctx, state)?;
-    state.check_level(CloudLevel::V3, "a server's usage")?;
-    let about = QuestionKind::Usage(query.seconds.map_or(3600, |seconds| seconds as u32));
-    let reply = s.host.as_deref().map(|host| common::query_host(ctx, host, &s.id, about)).transpose()?;
-    let points = reply.map_or(Ok(Vec::new()), serde_json::from_value::<Vec<host_state::usage::Point>>);
-    let points = points.map_err(|e| Fault::conflict(format!("The host's samples cannot be read: {e}")))?;
-
-    let point = |[time, cpu_percent, memory, read, written, received, sent]: [u64; 7]| UsagePoint {
-        time,
-        cpu_percent,
-        memory,
-        read,
-        written,
-        received,
-        sent,
-    };
-    Ok(Success::new(Usage { usage: points.into_iter().map(point).collect() }))
 }
 
 /// `trigger_crash_dump`: a non-maskable interrupt. What follows from it is the guest's choice.

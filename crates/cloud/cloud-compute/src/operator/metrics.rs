@@ -4,10 +4,13 @@ use crate::common::host_id;
 use crate::hosts::{hypervisors, scheduler};
 use crate::servers::view;
 use cloud_api::compute::hosts::Load;
-use cloud_state::compute::{Aggregate, AggregatesBy, Fence, Host, Server, ServersBy, Tables};
+use cloud_state::compute::{Aggregate, AggregatesBy, Fence, Host, MeasuredUsage, Server, ServersBy, Tables};
 use cloud_state::metrics::{Gauge, Sample, Samples, Snapshot, count, sample};
 use cloud_state::{Ctx, Reply, State};
+use host_state::Power;
+use host_state::usage::HostStatus;
 use http_core::Answer;
+use serde_json::json;
 use std::collections::BTreeMap;
 
 const MIB: f64 = (1 << 20) as f64;
@@ -20,6 +23,14 @@ const STATUSES: &str = "ACTIVE BUILD BUILD(spawning) DELETED ERROR HARD_REBOOT P
 
 const fn of_hosts(name: &'static str, help: &'static str, samples: fn(&Snapshot) -> Samples<'_>) -> Gauge {
     Gauge { name, help, labels: HOST, samples }
+}
+
+const fn of_guests(name: &'static str, help: &'static str, samples: fn(&Snapshot) -> Samples<'_>) -> Gauge {
+    Gauge { name, help, labels: &["id", "name", "tenant_id", "hypervisor_hostname"], samples }
+}
+
+const fn of_agents(name: &'static str, help: &'static str, samples: fn(&Snapshot) -> Samples<'_>) -> Gauge {
+    Gauge { name, help, labels: &["hostname"], samples }
 }
 
 /// Those named `openstack_nova_*`.
@@ -42,6 +53,16 @@ pub const GAUGES: &[Gauge] = &[
     of_hosts("nova_free_disk_bytes", "Free space for its disks", |s| {
         loads(s, |load| load.disk_gib_free, GIB)
     }),
+    // The exporter has none of these. The numbers are positions in a `host_state::usage::Point`.
+    of_guests("nova_server_cpu_percent", "How busy a server's processors are", |s| guests(s, 1)),
+    of_guests("nova_server_memory_bytes", "A server's memory on its host", |s| guests(s, 2)),
+    of_guests("nova_server_disk_read_bytes_per_second", "Reads of a server's disks", |s| guests(s, 3)),
+    of_guests("nova_server_disk_write_bytes_per_second", "Writes to its disks", |s| guests(s, 4)),
+    of_guests("nova_server_network_receive_bytes_per_second", "What its cards receive", |s| guests(s, 5)),
+    of_guests("nova_server_network_transmit_bytes_per_second", "What its cards send", |s| guests(s, 6)),
+    of_agents("nova_host_cpu_percent", "How busy a host's processors are", |s| agents(s, |a| a.cpu_percent)),
+    of_agents("nova_host_memory_bytes", "Its memory in use", |s| agents(s, |a| Some(a.memory_used))),
+    of_agents("nova_host_pending_updates", "Packages that apt would upgrade", |s| agents(s, |a| a.updates)),
     Gauge {
         name: "nova_agent_state",
         help: "1 if a host's agent is up",
@@ -82,9 +103,33 @@ pub const GAUGES: &[Gauge] = &[
     },
 ];
 
-/// `GET /metrics` only admits the caller. The shell writes the page, piece by piece.
-pub fn admit(_: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::empty(200))
+/// `GET /metrics` admits the caller, and gives the shell a page of what only the leader knows. The shell
+/// writes the metrics, piece by piece.
+pub fn admit(ctx: &Ctx<'_>, _: &State) -> Reply {
+    let loads = &ctx.local.loads;
+    let marker = ctx.request.query(MeasuredUsage::MARKER).unwrap_or_default();
+
+    let servers = loads.usage.after(ctx.now, &marker, MeasuredUsage::PAGE);
+    let is_last = servers.len() < MeasuredUsage::PAGE;
+    let hosts = if is_last { loads.statuses.recent(ctx.now) } else { BTreeMap::new() };
+    Ok(Answer::json(200, &json!(MeasuredUsage { servers, hosts })))
+}
+
+/// One figure of each running server that its host has measured lately.
+fn guests(snapshot: &Snapshot, position: usize) -> Samples<'_> {
+    Box::new(snapshot.usage.servers.iter().filter_map(move |(id, point)| {
+        let server =
+            snapshot.state.compute.servers.get(id).filter(|server| server.power == Power::Running)?;
+        Some(sample(&[id, &server.name, &server.project, server.host.as_ref()?], point[position] as f64))
+    }))
+}
+
+/// One figure of each host that is up.
+fn agents(snapshot: &Snapshot, figure: fn(&HostStatus) -> Option<u64>) -> Samples<'_> {
+    Box::new(snapshot.usage.hosts.iter().filter_map(move |(name, status)| {
+        snapshot.state.compute.hosts.get(name).filter(|host| host.is_up())?;
+        Some(sample(&[name], figure(status)? as f64))
+    }))
 }
 
 fn servers(all: &Tables) -> impl Iterator<Item = &Server> {

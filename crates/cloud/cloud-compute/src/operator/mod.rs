@@ -3,9 +3,11 @@
 //! - `pages`, `steward`: what the operator's web pages and the steward need.
 //! - `saved`: what a backup keeps of a server beside Nova's response.
 //! - `level`: the format level. `metrics`: those of servers and hosts.
+//! - `measured`: what servers and hosts really use.
 //! - `tls`: the settings of TLS, and what agents need of them.
 
 pub mod level;
+pub mod measured;
 pub mod metrics;
 mod pages;
 pub mod saved;

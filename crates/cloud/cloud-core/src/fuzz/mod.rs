@@ -34,6 +34,7 @@ pub fn token_samples() -> Vec<Vec<u8>> {
         audit: vec!["a".into()],
         credential: None,
         trust: None,
+        session_end: None,
     };
     let sealed = token.seal(&cloud().state().identity.keys, [1; 16]);
     vec![sealed.into_bytes(), denc::to_bytes(&token, denc::Features::ALL).to_vec()]
@@ -79,7 +80,7 @@ pub fn request_samples() -> Vec<Vec<u8>> {
         r#"POST /compute/agents/node/told {"host":{"address":"::1","vcpus":1,"memory_mib":1,"disk_gib":1,"hypervisor":"QEMU","version":1},"wired":["$os-interface"],"servers":[{"id":"$servers","wish":2,"done":false,"power":"off","started":1,"ended":true,"tries":9}]}"#,
         r#"POST /compute/agents/node/sync {"version":"v","generations":[1],"replies":[{"id":1,"said":{"Err":"no"}}]}"#,
         r#"POST /compute/agents/node/questions [{"id":1,"said":{"Ok":"text"}}]"#,
-        r#"POST /compute/agents/node/load {"guests":{"$servers":1500},"available_mib":1}"#,
+        r#"POST /compute/agents/node/load {"guests":{"$servers":1500},"available_mib":1,"usage":{"$servers":[1,2,3,4,5,6,7]},"status":{"version":"1","kernel":"1","memory_used":8589934592}}"#,
         r#"POST /compute/agents/node/ceph-addresses ["192.0.2.1","::1"]"#,
         r#"POST@29 /compute/v2.1/servers/$servers/action {"evacuate":{"host":"node","force":true}}"#,
     ];

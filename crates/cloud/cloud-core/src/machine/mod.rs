@@ -237,9 +237,10 @@ impl Cloud {
         self.waiters.wake_all();
     }
 
-    /// What the metrics are read from.
-    pub fn metrics(&self) -> cloud_state::metrics::Snapshot {
-        cloud_state::metrics::Snapshot { state: self.state.clone(), backends: self.local.backends.clone() }
+    /// What the metrics are read from. Only the leader knows the `usage`.
+    pub fn metrics(&self, usage: cloud_state::compute::MeasuredUsage) -> cloud_state::metrics::Snapshot {
+        let backends = self.local.backends.clone();
+        cloud_state::metrics::Snapshot { state: self.state.clone(), backends, usage }
     }
 
     /// The committed state.

@@ -23,6 +23,7 @@ fn caller(user: &str, scope: Scope, role: &str) -> Caller {
         audit: Vec::new(),
         credential: None,
         trust: None,
+        session_end: None,
     };
 
     let names: &[&str] = match role {

@@ -38,6 +38,7 @@ fn by_member<T>(random: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T
         audit: Vec::new(),
         credential: None,
         trust: None,
+        session_end: None,
     };
 
     let roles: BTreeSet<String> = ["member".to_owned()].into();

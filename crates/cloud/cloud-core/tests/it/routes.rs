@@ -49,6 +49,7 @@ fn the_requests_for_all_other_routes_find_their_resources() {
         "/info/stores/detail",
         "/messages/k",
         "/agents/k",
+        "/operator/hosts/k/usage",
         "/operator/members/k",
         "/operator/restores/k",
         "/operator/restores/k/renew",
@@ -104,6 +105,7 @@ fn a_member_is_no_administrator() {
         "POST /compute/operator/servers/$servers/freeze",
         "POST /compute/operator/servers/$servers/thaw",
         "DELETE /compute/operator/members/k",
+        "GET /compute/operator/hosts/node/usage",
         r#"POST /compute/tls/cas {"step":"prepare"}"#,
     ];
     expect("member", lines, |status| status == 403);

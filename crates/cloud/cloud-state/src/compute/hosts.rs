@@ -271,6 +271,12 @@ impl Hosts {
         status
     }
 
+    /// As [`Hosts::query`], but an answer stays for that. So a request can wait for several hosts.
+    pub fn is_pending(&self, now: Utime, id: u64, host: &str, server: &str, about: QuestionKind) -> bool {
+        let known = self.queries.borrow().get(&id).map(|a| a.reply.is_none() && now.since(a.since) <= ANSWER);
+        known.unwrap_or_else(|| self.query(now, id, host, server, about) == QueryStatus::Pending)
+    }
+
     /// Takes a host's replies, and gives it its open questions. A reply that comes again does no harm.
     ///
     /// A question is given until it is answered: the poll that takes it may be that of a dead agent.

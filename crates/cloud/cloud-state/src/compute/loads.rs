@@ -1,9 +1,10 @@
 //! [`LoadReports`]: the leader's memory of how busy guests are, and how much memory hosts have left.
 
-use host_state::usage::CpuLoads;
+use host_state::usage::{CpuLoads, HostStatus, Point};
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::time::Duration;
 use types::Utime;
 
@@ -21,7 +22,7 @@ pub struct Figures<T> {
     swept: Cell<Utime>,
 }
 
-impl<T: Copy> Figures<T> {
+impl<T: Clone> Figures<T> {
     pub fn record(&self, now: Utime, name: String, figure: T) {
         let mut all = self.all.borrow_mut();
         if !is_recent(now, self.swept.get()) {
@@ -33,14 +34,20 @@ impl<T: Copy> Figures<T> {
     }
 
     pub fn get(&self, now: Utime, name: &str) -> Option<T> {
-        let (figure, reported) = *self.all.borrow().get(name)?;
+        let (figure, reported) = self.all.borrow().get(name)?.clone();
         is_recent(now, reported).then_some(figure)
     }
 
-    fn recent(&self, now: Utime) -> BTreeMap<String, T> {
+    /// At most so many figures that count, of the names behind this one.
+    pub fn after(&self, now: Utime, name: &str, most: usize) -> BTreeMap<String, T> {
         let all = self.all.borrow();
-        let recent = all.iter().filter(|(_, (_, reported))| is_recent(now, *reported));
-        recent.map(|(name, (figure, _))| (name.clone(), *figure)).collect()
+        let behind = all.range::<str, _>((Bound::Excluded(name), Bound::Unbounded));
+        let recent = behind.filter(|(_, (_, reported))| is_recent(now, *reported));
+        recent.take(most).map(|(name, (figure, _))| (name.clone(), figure.clone())).collect()
+    }
+
+    pub fn recent(&self, now: Utime) -> BTreeMap<String, T> {
+        self.after(now, "", usize::MAX)
     }
 }
 
@@ -50,6 +57,24 @@ pub struct LoadReports {
     pub millicores: Figures<u32>,
     /// By host.
     pub available_mib: Figures<u64>,
+    /// By server.
+    pub usage: Figures<Point>,
+    /// By host.
+    pub statuses: Figures<HostStatus>,
+}
+
+/// What the leader knows for the metrics. Any node serves those, and fetches this page by page.
+#[derive(Serialize, Deserialize, Clone, Debug, Default)]
+pub struct MeasuredUsage {
+    pub servers: BTreeMap<String, Point>,
+    pub hosts: BTreeMap<String, HostStatus>,
+}
+
+impl MeasuredUsage {
+    /// Servers of a page. One with fewer is the last, and only that has the hosts.
+    pub const PAGE: usize = 2000;
+    /// The key of the query that names the last server of the page before.
+    pub const MARKER: &str = "marker";
 }
 
 /// The [`LoadReports`] that count at one time.

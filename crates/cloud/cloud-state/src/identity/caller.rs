@@ -228,6 +228,7 @@ impl Tables {
             audit: vec![String::new()],
             credential,
             trust,
+            session_end: None,
         };
         self.caller(&token, now)
     }

@@ -62,6 +62,9 @@ pub struct Token {
     pub credential: Option<String>,
     /// The trust that it was got with.
     pub trust: Option<String>,
+    /// Until then it can be exchanged for a token that lasts longer. From format level 5 on, and never with a
+    /// trust.
+    pub session_end: Option<u64>,
 }
 
 /// Microseconds since 1970.
@@ -78,7 +81,11 @@ pub fn time(micros: u64) -> Utime {
 impl Encode for Token {
     fn encode(&self, e: &mut Encoder) {
         // A program that knows no trusts must not take such a token for one with all of the user's roles.
-        let version = if self.trust.is_some() { 2 } else { 1 };
+        let version = match (&self.trust, self.session_end) {
+            (Some(_), _) => 2,
+            (None, Some(_)) => 3,
+            (None, None) => 1,
+        };
         e.versioned(version, version, |e| {
             e.put(&self.user);
             let (kind, id) = match &self.scope {
@@ -96,13 +103,14 @@ impl Encode for Token {
             e.put(&self.audit);
             e.put(&self.credential);
             self.trust.iter().for_each(|trust| e.put(trust));
+            self.session_end.filter(|_| version == 3).into_iter().for_each(|end| e.u64(end));
         });
     }
 }
 
 impl Decode for Token {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (version, mut d) = d.open("token", 2)?;
+        let (version, mut d) = d.open("token", 3)?;
         let user = d.get()?;
         let kind = d.u8()?;
         let id = d.get::<String>()?;
@@ -119,8 +127,9 @@ impl Decode for Token {
         let expires = d.u64()?;
         let audit = d.get()?;
         let credential = d.get()?;
-        let trust = if version >= 2 { Some(d.get()?) } else { None };
-        Ok(Token { user, scope, methods, issued, expires, audit, credential, trust })
+        let trust = if version == 2 { Some(d.get()?) } else { None };
+        let session_end = if version >= 3 { Some(d.u64()?) } else { None };
+        Ok(Token { user, scope, methods, issued, expires, audit, credential, trust, session_end })
     }
 }
 
@@ -199,6 +208,7 @@ mod tests {
             audit: vec!["a".repeat(22)],
             credential: None,
             trust: None,
+            session_end: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! [`ImageJob`]: work that images want in Ceph.
 
+use super::checksum::Checksum;
 use crate::storage::Location;
 
 /// Work on a file in the pool of images.
@@ -28,6 +29,7 @@ pub enum ImageJob {
         image: String,
         /// The source.
         uri: String,
+        checksum: Option<Checksum>,
         /// The format that the file must have.
         format: String,
         /// The image's project. Only a few of its downloads run at a time.

@@ -1,11 +1,55 @@
 //! [`ImageOptions`]: which files the image service takes, and from where it may download them.
 
+use super::catalog::CatalogImage;
+use super::checksum::Checksum;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use http_core::query::parse_bool;
 use ipnet::IpNet;
+use std::collections::BTreeSet;
 pub use url::{Host, Url};
 
-/// The options of `[image_format]` and `[import_filtering_opts]`.
+/// The value of `allowed_hosts` or `disallowed_hosts`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct HostList {
+    /// Names, `*.suffix` and `*`.
+    names: Vec<String>,
+    networks: Vec<IpNet>,
+}
+
+impl HostList {
+    fn parse(items: impl Iterator<Item = String>) -> Result<HostList, String> {
+        let is_label = |label: &str| {
+            !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
+        };
+
+        let mut list = HostList::default();
+        for host in items {
+            if let Ok(network) = host.parse().or_else(|_| host.parse::<IpAddr>().map(IpNet::from)) {
+                list.networks.push(network);
+            } else if host == "*" || host.strip_prefix("*.").unwrap_or(&host).split('.').all(is_label) {
+                list.names.push(host);
+            } else {
+                return Err(format!("{host} is no host name, address or network"));
+            }
+        }
+        Ok(list)
+    }
+
+    fn has_name(&self, name: &str) -> bool {
+        // A final dot names the same host.
+        let name = name.trim_end_matches('.');
+        self.names.iter().any(|pattern| match pattern.strip_prefix('*') {
+            Some(suffix) => name.ends_with(suffix),
+            None => pattern == name,
+        })
+    }
+
+    fn has_address(&self, address: IpAddr) -> bool {
+        self.networks.iter().any(|network| network.contains(&address.to_canonical()))
+    }
+}
+
+/// The options of `[image_format]`, `[import_filtering_opts]` and `[image_catalog]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImageOptions {
     /// A file that is not what it claims is refused. Otherwise it is stored, but gives no disk.
@@ -15,11 +59,14 @@ pub struct ImageOptions {
     schemes: Vec<String>,
     /// Empty for any.
     ports: Vec<u16>,
-    /// Names, `*.suffix` and `*`.
-    names: Vec<String>,
-    networks: Vec<IpNet>,
+    allowed: HostList,
+    /// It wins over `allowed`.
+    disallowed: HostList,
+    /// The operator's own, in place of the standard one.
+    catalog: Option<Vec<CatalogImage>>,
 }
 
+/// They allow no source. A cloud begins with [`ImageOptions::standard`].
 impl Default for ImageOptions {
     fn default() -> ImageOptions {
         ImageOptions {
@@ -27,8 +74,9 @@ impl Default for ImageOptions {
             ca_file: "/etc/ssl/certs/ca-certificates.crt".into(),
             schemes: vec!["http".into(), "https".into()],
             ports: vec![80, 443],
-            names: Vec::new(),
-            networks: Vec::new(),
+            allowed: HostList::default(),
+            disallowed: HostList::default(),
+            catalog: None,
         }
     }
 }
@@ -48,6 +96,12 @@ fn is_public_v6(address: Ipv6Addr) -> bool {
 }
 
 impl ImageOptions {
+    /// Those of an empty `cloud.conf`: any public host is a source.
+    pub fn standard() -> ImageOptions {
+        let allowed = HostList { names: vec!["*".into()], networks: Vec::new() };
+        ImageOptions { allowed, ..ImageOptions::default() }
+    }
+
     /// Takes one option of `cloud.conf`.
     pub fn set(&mut self, section: &str, key: &str, value: &str) -> Result<(), String> {
         let items =
@@ -67,23 +121,15 @@ impl ImageOptions {
                 let ports = items().map(|port| port.parse().map_err(|_| format!("{port} is no port")));
                 self.ports = ports.collect::<Result<_, _>>()?;
             }
-            ("import_filtering_opts", "allowed_hosts") => items().try_for_each(|host| self.allow(host))?,
+            ("import_filtering_opts", "allowed_hosts") => self.allowed = HostList::parse(items())?,
+            ("import_filtering_opts", "disallowed_hosts") => self.disallowed = HostList::parse(items())?,
+            ("image_catalog", id) => {
+                let catalog = self.catalog.get_or_insert_default();
+                if !value.trim().is_empty() {
+                    catalog.push(CatalogImage::parse(id, value)?);
+                }
+            }
             _ => return Err("this cloud has no such option".into()),
-        }
-
-        Ok(())
-    }
-
-    fn allow(&mut self, host: String) -> Result<(), String> {
-        let is_label = |label: &str| {
-            !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
-        };
-        if let Ok(network) = host.parse().or_else(|_| host.parse::<IpAddr>().map(IpNet::from)) {
-            self.networks.push(network);
-        } else if host == "*" || host.strip_prefix("*.").unwrap_or(&host).split('.').all(is_label) {
-            self.names.push(host);
-        } else {
-            return Err(format!("{host} is no host name, address or network"));
         }
 
         Ok(())
@@ -91,7 +137,22 @@ impl ImageOptions {
 
     /// True if any source of downloads is allowed.
     pub fn allows_downloads(&self) -> bool {
-        !self.names.is_empty() || !self.networks.is_empty()
+        self.allowed != HostList::default()
+    }
+
+    /// The images of the catalog whose sources are allowed.
+    pub fn catalog(&self) -> Vec<CatalogImage> {
+        let mut catalog = self.catalog.clone().unwrap_or_else(CatalogImage::standard);
+        catalog.retain(|image| self.source(None, &image.uri).and(self.check_list(&image.checksum)).is_ok());
+        catalog
+    }
+
+    /// Refuses a list of checksums whose source is not allowed.
+    pub fn check_list(&self, checksum: &Checksum) -> Result<(), String> {
+        match checksum {
+            Checksum::List(uri) => self.source(None, uri).map(drop),
+            Checksum::Digest(_) => Ok(()),
+        }
     }
 
     /// Parses the URI of a download, or of a redirect from `base`. Refuses it unless it is allowed.
@@ -109,12 +170,8 @@ impl ImageOptions {
             return Err("it has a user or a password".into());
         }
 
-        let fits = |pattern: &String, name: &str| match pattern.strip_prefix('*') {
-            Some(suffix) => name.ends_with(suffix),
-            None => pattern == name,
-        };
         let is_allowed = match url.host() {
-            Some(Host::Domain(name)) => self.names.iter().any(|pattern| fits(pattern, name)),
+            Some(Host::Domain(name)) => self.allowed.has_name(name) && !self.disallowed.has_name(name),
             Some(Host::Ipv4(address)) => self.allows_literal(address.into()),
             Some(Host::Ipv6(address)) => self.allows_literal(address.into()),
             None => false,
@@ -130,22 +187,32 @@ impl ImageOptions {
         }
     }
 
-    fn is_listed(&self, address: IpAddr) -> bool {
-        self.networks.iter().any(|network| network.contains(&address.to_canonical()))
-    }
-
+    /// The cluster's own addresses are only known, and checked, at the connection.
     fn allows_literal(&self, address: IpAddr) -> bool {
-        self.is_listed(address) || self.names.iter().any(|name| name == "*") && self.may_connect(address)
+        let is_named = self.allowed.has_address(address) || self.allowed.names.iter().any(|name| name == "*");
+        is_named && self.check_address(address, &BTreeSet::new()).is_ok()
     }
 
-    /// Whether an allowed name may lead to this address. Whoever controls the name's DNS must not reach the
-    /// cloud's own networks, so an address that is not public has to be listed, too.
-    pub fn may_connect(&self, address: IpAddr) -> bool {
-        self.is_listed(address)
-            || match address.to_canonical() {
-                IpAddr::V4(address) => is_public_v4(address),
-                IpAddr::V6(address) => is_public_v6(address),
-            }
+    /// Whether a download may connect to this address. Whoever controls an allowed name's DNS must not reach
+    /// inner networks or the cluster's `own` machines, so such an address has to be listed, too.
+    pub fn check_address(&self, address: IpAddr, own: &BTreeSet<IpAddr>) -> Result<(), &'static str> {
+        let address = address.to_canonical();
+        let is_public = match address {
+            IpAddr::V4(address) => is_public_v4(address),
+            IpAddr::V6(address) => is_public_v6(address),
+        };
+
+        if self.disallowed.has_address(address) {
+            Err("its address is not allowed")
+        } else if self.allowed.has_address(address) {
+            Ok(())
+        } else if !is_public {
+            Err("its address is neither public nor allowed")
+        } else if own.iter().any(|own| own.to_canonical() == address) {
+            Err("its address is one of the cluster's own")
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -157,6 +224,57 @@ mod tests {
         let mut options = ImageOptions::default();
         options.set("import_filtering_opts", "allowed_hosts", hosts).unwrap();
         options
+    }
+
+    /// The cluster has two public addresses.
+    fn may_connect(options: &ImageOptions, address: &str) -> bool {
+        let own = ["198.51.100.1", "2001:db8::7"].map(|own| own.parse().unwrap());
+        options.check_address(address.parse().unwrap(), &own.into()).is_ok()
+    }
+
+    #[test]
+    fn by_default_only_public_addresses_of_strangers_are_reached() {
+        let options = ImageOptions::standard();
+        assert!(may_connect(&options, "198.51.100.2"));
+        for address in
+            ["198.51.100.1", "::ffff:198.51.100.1", "2001:db8::7", "127.0.0.1", "169.254.0.1", "10.0.0.1"]
+        {
+            assert!(!may_connect(&options, address), "{address}");
+        }
+
+        assert!(may_connect(&allowing("*, 198.51.100.1"), "198.51.100.1"));
+    }
+
+    #[test]
+    fn a_disallowed_host_wins_and_an_empty_list_allows_nothing() {
+        let mut options = allowing("*, 10.0.0.0/8");
+        options.set("import_filtering_opts", "disallowed_hosts", "10.9.0.0/16, *.corp.example").unwrap();
+        assert!(may_connect(&options, "10.8.0.1"));
+        assert!(!may_connect(&options, "10.9.0.1"));
+        for uri in ["http://10.9.0.1/", "http://wiki.corp.example/", "http://wiki.CORP.example./"] {
+            assert!(options.source(None, uri).is_err(), "{uri}");
+        }
+
+        options.set("import_filtering_opts", "allowed_hosts", "").unwrap();
+        assert!(!options.allows_downloads());
+    }
+
+    #[test]
+    fn an_operators_catalog_replaces_the_standard_one() {
+        let names =
+            |options: &ImageOptions| Vec::from_iter(options.catalog().into_iter().map(|image| image.name));
+        assert_eq!(ImageOptions::standard().catalog(), CatalogImage::standard());
+        assert_eq!(names(&allowing("*.debian.org")), ["Debian 13", "Debian 12"]);
+
+        let mut options = ImageOptions::standard();
+        options.set("image_catalog", "none", "").unwrap();
+        assert!(options.catalog().is_empty());
+
+        options
+            .set("image_catalog", "a", "https://images.example/a https://images.example/SUMS Our own")
+            .unwrap();
+        assert_eq!(names(&options), ["Our own"]);
+        assert!(options.set("image_catalog", "b", "https://images.example/b Our own").is_err());
     }
 
     #[test]
@@ -202,11 +320,11 @@ mod tests {
         for address in
             ["::1", "::", "::ffff:127.0.0.1", "fe80::1", "fd00::1", "64:ff9b::a00:1", "2002:a00:1::"]
         {
-            assert!(!options.may_connect(address.parse().unwrap()), "{address}");
+            assert!(!may_connect(&options, address), "{address}");
         }
 
         for address in ["10.0.0.5", "::ffff:10.0.0.5", "203.0.113.7", "2001:db8::1"] {
-            assert!(options.may_connect(address.parse().unwrap()), "{address}");
+            assert!(may_connect(&options, address), "{address}");
         }
     }
 
@@ -217,7 +335,8 @@ mod tests {
             ("allowed_hosts", "*example"),
             ("allowed_ports", "web"),
             ("allowed_schemes", "file"),
-            ("disallowed_hosts", "a"),
+            ("disallowed_hosts", "a/b"),
+            ("disallowed_ports", "22"),
         ] {
             assert!(ImageOptions::default().set("import_filtering_opts", key, value).is_err(), "{value}");
         }

@@ -1,5 +1,6 @@
 //! The records of images, with the JSON that clients see of them.
 
+use super::checksum::Checksum;
 use super::metadefs::Namespace;
 use crate::index::{Entries, IndexKey};
 use crate::list::{Key, Listed};
@@ -93,6 +94,9 @@ pub struct Import {
     pub id: String,
     /// The source of a `web-download`. It may hold a signature, so only the image's project sees it.
     pub uri: Option<String>,
+    /// What the downloaded file must have. From format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<Checksum>,
     pub user: String,
     pub request: String,
     pub failure: Option<String>,
@@ -187,14 +191,24 @@ impl Image {
 
 impl Row for Image {
     const PREFIX: &'static str = "image/image/";
-    const MIGRATIONS: &'static [Migration] = &[Migration {
-        level: CloudLevel::V2,
-        up: |_| {},
-        down: |image| {
-            image["content"].as_object_mut().and_then(|content| content.shift_remove("refusal"));
-            image.as_object_mut().and_then(|fields| fields.shift_remove("import"));
+    const MIGRATIONS: &'static [Migration] = &[
+        Migration {
+            level: CloudLevel::V2,
+            up: |_| {},
+            down: |image| {
+                image["content"].as_object_mut().and_then(|content| content.shift_remove("refusal"));
+                image.as_object_mut().and_then(|fields| fields.shift_remove("import"));
+            },
         },
-    }];
+        Migration {
+            level: CloudLevel::V5,
+            up: |_| {},
+            down: |image| {
+                let import = image.get_mut("import").and_then(Value::as_object_mut);
+                import.and_then(|import| import.shift_remove("checksum"));
+            },
+        },
+    ];
 
     fn key(&self) -> String {
         self.id.clone()
