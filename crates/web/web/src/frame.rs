@@ -23,6 +23,8 @@ use tokio::time::{Instant, sleep};
 
 /// Begins the cookie of a browser that has not logged in. The login form's CSRF token comes from it.
 const ANONYMOUS: &str = "anonymous.";
+/// Begins the cookie of a renewed session. The CSRF token of its first cookie follows, and then its value.
+const RENEWED: &str = "renewed.";
 /// How often a live page compares revisions. Changes in between share one rendering.
 const LIVE_POLL: Duration = Duration::from_millis(500);
 /// A live page is rendered at least so often. That ends the streams of expired sessions and dead browsers.
@@ -142,7 +144,7 @@ impl<S: Site> Frame<S> {
         let sent = self.cookie_of(&request);
         let cookie = sent.clone().unwrap_or_else(anonymous);
         let mut visit = visit(request, &cookie, file);
-        if !visit.is_post() && visit.request.header("accept") == Some("text/event-stream") {
+        if visit.wants_stream() {
             return self.stream(visit);
         }
 
@@ -155,6 +157,8 @@ impl<S: Site> Frame<S> {
             unread.refuse().await;
         }
 
+        let cookie =
+            visit.renewed.take().map_or(cookie, |session| format!("{RENEWED}{}.{session}", visit.csrf));
         let (answer, cookie) = match response {
             Ok(Response::Page(page)) => (render(200, &page, &visit), cookie),
             Ok(Response::Redirect(url)) => (redirect(&url), cookie),
@@ -262,13 +266,18 @@ fn anonymous() -> String {
 }
 
 fn visit(request: Request, cookie: &str, file: Option<Body>) -> Visit {
+    // Only who knows the cookie can derive it. So no member keeps anything for a session.
+    let derived = URL_SAFE_NO_PAD.encode(Sha256::new_with_prefix("csrf ").chain_update(cookie).finalize());
+    let renewed = cookie.strip_prefix(RENEWED).and_then(|rest| rest.split_once('.'));
+    let (csrf, session) = renewed.unwrap_or((&derived, cookie));
+
     let posted = form_urlencoded::parse(&request.body).into_owned();
     Visit {
         values: request.queries().chain(posted).collect(),
         queried: request.queries().count(),
-        // Only who knows the cookie can derive it. So no member keeps anything for a session.
-        csrf: URL_SAFE_NO_PAD.encode(Sha256::new_with_prefix("csrf ").chain_update(cookie).finalize()),
-        session: (!cookie.starts_with(ANONYMOUS)).then(|| cookie.to_owned()),
+        csrf: csrf.to_owned(),
+        session: (!session.starts_with(ANONYMOUS)).then(|| session.to_owned()),
+        renewed: None,
         chrome: Chrome::default(),
         request,
         file,

@@ -1,7 +1,9 @@
 //! [`Plots`] of figures over time, as SVG. Their size does not grow with the time that they show.
 
 use askama::Template;
+use http_core::time;
 use std::fmt::Write;
+use types::Utime;
 
 const WIDTH: u32 = 720;
 const HEIGHT: u32 = 200;
@@ -49,6 +51,14 @@ pub struct Line {
     label: &'static str,
     last: String,
     pub path: String,
+    /// Each point as `TIME=TEXT;`. The script shows the one under the pointer.
+    pub values: String,
+}
+
+/// A clock time below a plot. The script shows it in the browser's zone.
+struct Tick {
+    iso: String,
+    utc: String,
 }
 
 /// Lines over one axis.
@@ -58,6 +68,7 @@ pub struct Plot {
     middle: String,
     peak: String,
     pub lines: Vec<Line>,
+    window: Window,
 }
 
 /// Plots of one [`Window`].
@@ -87,6 +98,19 @@ pub struct Window {
 impl Window {
     fn step(self) -> u32 {
         (self.seconds / POINTS_MAX).max(self.interval)
+    }
+
+    /// Its start, its middle and its end.
+    fn ticks(&self) -> [Tick; 3] {
+        [0, self.seconds / 2, self.seconds].map(|offset| {
+            let plain = time::plain(Utime::from_secs(self.start + offset));
+            let shown = if self.has_days() { &plain[5..16] } else { &plain[11..16] };
+            Tick { iso: format!("{plain:.19}Z"), utc: format!("{} UTC", shown.replace('T', " ")) }
+        })
+    }
+
+    fn has_days(&self) -> bool {
+        self.seconds >= 86_400
     }
 
     /// Steps are counted from 1970, so that a line keeps its shape while it moves.
@@ -119,7 +143,13 @@ impl Window {
         let top = unit.top(peak);
         let lines = series.iter().zip(&points).map(|((label, samples), points)| {
             let last = samples.last().map(|last| last.1).filter(|last| last.is_finite());
+            let mut values = String::new();
+            for (time, value) in points {
+                let _ = write!(values, "{time}={};", unit.show(*value));
+            }
+
             Line {
+                values,
                 label,
                 last: last.map_or("–".into(), |last| unit.show(last)),
                 path: self.path(points, top),
@@ -127,6 +157,13 @@ impl Window {
         });
 
         let lines = lines.collect();
-        Plot { title, top: unit.show(top), middle: unit.show(top / 2.0), peak: unit.show(peak), lines }
+        Plot {
+            title,
+            top: unit.show(top),
+            middle: unit.show(top / 2.0),
+            peak: unit.show(peak),
+            lines,
+            window: self,
+        }
     }
 }

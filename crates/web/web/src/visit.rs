@@ -39,6 +39,10 @@ pub struct Chrome {
     pub account: Option<&'static str>,
     /// The name of the current project, and the URL that switches to another.
     pub project: Option<(String, &'static str)>,
+    /// The URL of the search.
+    pub search: Option<&'static str>,
+    /// While somebody works in the page, its script asks for `/dashboard/session` every so many seconds.
+    pub renewal_seconds: Option<u32>,
     /// The tabs above the side bar: label, URL, and whether the page is in that one.
     pub areas: Vec<(&'static str, &'static str, bool)>,
     /// The side bar.
@@ -52,6 +56,8 @@ pub struct Visit {
     pub request: Request,
     /// The value that the site gave at the login. It comes from the browser, so the site must verify it.
     pub session: Option<String>,
+    /// The site's new value for the same session. The browser keeps it, and its open forms stay valid.
+    pub renewed: Option<String>,
     pub chrome: Chrome,
     /// The file of an upload.
     pub file: Option<Body>,
@@ -66,6 +72,30 @@ impl Visit {
     /// True when a form was submitted.
     pub fn is_post(&self) -> bool {
         !matches!(self.request.method, Method::Get | Method::Head)
+    }
+
+    /// False for a stream, which cannot change a cookie and needs no user at the page. An upload ends so late
+    /// that its cookie would replace a newer one.
+    pub(crate) fn may_renew(&self) -> bool {
+        !self.is_post() && !self.wants_stream()
+    }
+
+    pub(crate) fn wants_stream(&self) -> bool {
+        !self.is_post() && self.request.header("accept") == Some("text/event-stream")
+    }
+
+    /// The same visit as if it only asked for the page, so that a form shows its defaults.
+    pub(crate) fn unposted(&self) -> Visit {
+        Visit {
+            request: Request { method: Method::Get, ..self.request.clone() },
+            session: self.session.clone(),
+            renewed: None,
+            chrome: Chrome::default(),
+            file: None,
+            values: Vec::new(),
+            queried: 0,
+            csrf: self.csrf.clone(),
+        }
     }
 
     /// The path below [`ROOT`], decoded: `["servers", ID]`.

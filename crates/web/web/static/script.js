@@ -4,12 +4,16 @@
 const page = document.getElementById("page");
 const all = (selector, root = document) => [...root.querySelectorAll(selector)];
 const parse = (html) => new DOMParser().parseFromString(html, "text/html");
-const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+const formats = {
+  full: new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" }),
+  day: new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric", hour: "numeric", minute: "2-digit" }),
+  clock: new Intl.DateTimeFormat(undefined, { timeStyle: "short" }),
+};
 
 function localize(root) {
   for (const time of all("time[datetime]", root)) {
     const date = new Date(time.dateTime);
-    if (!isNaN(date)) time.textContent = times.format(date);
+    if (!isNaN(date)) time.textContent = formats[time.dataset.format ?? "full"].format(date);
     time.title = time.dateTime;
   }
 }
@@ -52,10 +56,40 @@ function updateSelection() {
   }
 }
 
+// The time under the pointer. All plots of a page show their values of that time, or else their last ones.
+let pointed;
+function showPointed() {
+  for (const plot of all(".plot")) {
+    const { start, seconds, step } = plot.dataset;
+    let shown = pointed;
+    for (const figure of all("[data-values]", plot)) {
+      const points = figure.dataset.values.split(";").map((point) => point.split("="));
+      const distance = ([time]) => Math.abs(time - pointed);
+      const [nearest] = points.filter((point) => distance(point) <= 2 * step).sort((a, b) => distance(a) - distance(b));
+      figure.textContent = pointed ? (nearest?.[1] ?? "–") : figure.dataset.last;
+      shown = nearest?.[0] ?? shown;
+    }
+    const { width, height } = plot.querySelector("svg").viewBox.baseVal;
+    const format = formats[plot.querySelector("time").dataset.format];
+    plot.querySelector(".plot-time").textContent = shown ? format.format(shown * 1000) : "";
+    plot.querySelector(".plot-cursor").setAttribute("d", shown ? `M${((shown - start) / seconds) * width} 0V${height}` : "");
+  }
+}
+
+function point({ target, clientX }) {
+  const svg = target.closest?.(".plot svg");
+  if (!svg && !pointed) return;
+  const { start, seconds } = svg?.parentNode.dataset ?? {};
+  const box = svg?.getBoundingClientRect();
+  pointed = svg ? Number(start) + (seconds * (clientX - box.left)) / box.width : undefined;
+  showPointed();
+}
+
 function show(fresh) {
   const followed = all(".log").filter((log) => log.scrollTop + log.clientHeight >= log.scrollHeight - 4);
   localize(fresh);
   morph(page, fresh);
+  if (pointed) showPointed();
   updateSelection();
   for (const log of followed) log.scrollTop = log.scrollHeight;
 }
@@ -87,12 +121,18 @@ function connect() {
 }
 
 // The file is the whole body, so the server can stream it. The other fields go into the query.
-function upload(form) {
+// A form with a plan first sends only the file's head, until the server has nothing to object to.
+function upload(form, isWhole) {
   const fields = new FormData(form);
   const [input, progress, button, alert] = ["[type=file]", "progress", "button", "[role=alert]"].map(
     (selector) => form.querySelector(selector),
   );
   const query = new URLSearchParams([...fields].filter(([name]) => name !== "csrf" && name !== input.name));
+  const plan = document.getElementById("upload-plan")?.dataset;
+  const isHead = plan && !isWhole;
+  if (plan) query.set("plan", plan.digest);
+  if (isHead) query.set("head", "true");
+
   const request = new XMLHttpRequest();
   const stay = (event) => event.preventDefault();
   request.open("PUT", `${location.pathname}?${query}`);
@@ -107,11 +147,22 @@ function upload(form) {
       location.assign(request.responseURL);
     } else {
       show(parse(request.responseText).getElementById("page"));
+      if (document.querySelector("#upload-plan[data-ready]")) upload(form, true);
+      else document.querySelector("[aria-invalid], [role=alert]:not([hidden])")?.scrollIntoView({ block: "center" });
     }
   };
   addEventListener("beforeunload", stay);
   [progress.hidden, progress.value, button.disabled] = [false, 0, true];
-  request.send(input.files[0]);
+  request.send(isHead ? input.files[0].slice(0, Number(plan.headBytes)) : input.files[0]);
+}
+
+// Typing into a long form or a console, and an upload, keep the session as a click on a link does.
+let wasUsed = false;
+async function renewSession() {
+  const isInConsole = document.hasFocus() && document.activeElement?.tagName === "IFRAME";
+  if (!wasUsed && !isInConsole && !document.querySelector("progress:not([hidden])")) return;
+  wasUsed = false;
+  await fetch("/dashboard/session", { redirect: "manual" }).then(follow, () => {});
 }
 
 // Distributions name qcow2 files `.img`, so their first bytes count before their ending.
@@ -149,7 +200,7 @@ addEventListener("click", ({ target }) => {
 });
 
 addEventListener("keydown", (event) => {
-  const search = document.querySelector("[type=search]");
+  const search = page.querySelector("[type=search]") ?? document.querySelector("[type=search]");
   if (event.key === "/" && search && !event.target.matches("input:not([type=checkbox]), textarea, select")) {
     event.preventDefault();
     search.focus();
@@ -160,6 +211,10 @@ addEventListener("keydown", (event) => {
     }
   }
 });
+
+for (const name of ["pointermove", "pointerdown"]) addEventListener(name, point);
+for (const name of ["pointermove", "pointerdown", "keydown"]) addEventListener(name, () => (wasUsed = true));
+if (document.body.dataset.renewal) setInterval(renewSession, document.body.dataset.renewal * 1000);
 
 addEventListener("pageshow", follow);
 addEventListener("pagehide", () => stream?.close());

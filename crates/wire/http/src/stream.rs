@@ -31,11 +31,25 @@ impl Unread {
     }
 }
 
+#[derive(Debug)]
+enum Origin {
+    Socket(Incoming),
+    /// A task of this process, which still owes so many bytes.
+    Channel {
+        pieces: mpsc::Receiver<Bytes>,
+        rest: u64,
+    },
+}
+
+fn not_whole() -> Fault {
+    Fault::bad_request("The request's body is not whole.")
+}
+
 /// A body that comes in piece by piece. If it is dropped before its end, its connection is closed after the
 /// response, within [`crate::Limits::linger`].
 #[derive(Debug)]
 pub struct Body {
-    incoming: Incoming,
+    origin: Origin,
     /// For one piece.
     time: Duration,
     unread: Unread,
@@ -45,7 +59,14 @@ pub struct Body {
 
 impl Body {
     pub(crate) fn new(incoming: Incoming, time: Duration, unread: Unread) -> Body {
-        Body { incoming, time, unread, drain: None }
+        Body { origin: Origin::Socket(incoming), time, unread, drain: None }
+    }
+
+    /// A body of this length that a task of this process sends. With fewer bytes it is not whole.
+    pub fn channel(length: u64) -> (mpsc::Sender<Bytes>, Body) {
+        let (sender, pieces) = mpsc::channel(1);
+        let origin = Origin::Channel { pieces, rest: length };
+        (sender, Body { origin, time: Duration::MAX, unread: Unread::default(), drain: None })
     }
 
     /// Lets [`Body::refuse`] read on within this limit: a browser shows no response to an upload that was cut
@@ -56,12 +77,16 @@ impl Body {
 
     /// Its length, if the client said it.
     pub fn length(&self) -> Option<u64> {
-        self.incoming.size_hint().exact()
+        match &self.origin {
+            Origin::Socket(incoming) => incoming.size_hint().exact(),
+            Origin::Channel { rest, .. } => Some(*rest),
+        }
     }
 
     /// All of it, if it has at most so many bytes.
     pub(crate) async fn whole(self, max: usize) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
-        let bytes = Limited::new(self.incoming, max).collect().await?.to_bytes();
+        let Origin::Socket(incoming) = self.origin else { return Err("the body is a file".into()) };
+        let bytes = Limited::new(incoming, max).collect().await?.to_bytes();
         self.unread.set(false);
         Ok(bytes)
     }
@@ -84,8 +109,18 @@ impl Body {
 
     /// The next piece; nothing behind the last one.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Fault> {
+        let incoming = match &mut self.origin {
+            Origin::Socket(incoming) => incoming,
+            Origin::Channel { rest: 0, .. } => return Ok(None),
+            Origin::Channel { pieces, rest } => {
+                let piece = pieces.recv().await.ok_or_else(not_whole)?;
+                *rest = rest.checked_sub(piece.len() as u64).ok_or_else(not_whole)?;
+                return Ok(Some(piece));
+            }
+        };
+
         loop {
-            match timeout(self.time, self.incoming.frame()).await {
+            match timeout(self.time, incoming.frame()).await {
                 Ok(None) => {
                     self.unread.set(false);
                     return Ok(None);
@@ -96,7 +131,7 @@ impl Body {
                         return Ok(Some(bytes));
                     }
                 }
-                Ok(Some(Err(_))) => return Err(Fault::bad_request("The request's body is not whole.")),
+                Ok(Some(Err(_))) => return Err(not_whole()),
                 Err(_) => return Err(Fault::new(408, "The request's body did not come in time.")),
             }
         }

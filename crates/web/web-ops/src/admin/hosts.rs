@@ -2,14 +2,16 @@
 
 use super::common::{Outcome, below};
 use super::servers::URL as SERVERS_URL;
-use crate::storage::cluster::usage;
+use crate::storage::cluster::{percentage, usage};
 use crate::storage::servers::{host_link, server_link, storage_of};
 use crate::storage::{self, Cluster};
 use cloud_api::compute::hosts::{Hypervisor, Load};
+use cloud_api::compute::operator::HostStatus;
 use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_client::ServerAction;
 use http_core::Fault;
-use web::cloud::{Session, no_page, server_status, submit};
+use std::collections::BTreeMap;
+use web::cloud::{self, Session, no_page, server_status, submit};
 use web::format;
 use web::{Action, Block, Cell, Column, Field, Form, Live, Page, Response, Row, Section, Table, Tone, Visit};
 
@@ -17,7 +19,7 @@ pub const URL: &str = "/dashboard/admin/hosts";
 const MIGRATIONS_MAX: usize = 10;
 
 /// All hypervisors, or those with a pattern in their names.
-async fn hypervisors(session: &Session, pattern: Option<&str>) -> Result<Vec<Hypervisor>, Fault> {
+pub async fn hypervisors(session: &Session, pattern: Option<&str>) -> Result<Vec<Hypervisor>, Fault> {
     let mut all = Vec::<Hypervisor>::new();
     loop {
         let marker = all.last().map(|last| ("marker", last.summary.id.as_str()));
@@ -45,15 +47,47 @@ fn state(host: &Hypervisor) -> Cell {
     }
 }
 
-/// Servers, vCPUs and memory.
-fn load(host: &Hypervisor) -> [Cell; 3] {
-    let Load { vcpus, vcpus_used, memory_mib, memory_mib_used, running_vms, .. } = host.load;
+/// The vCPUs and the memory that its servers have taken.
+fn allocated(host: &Hypervisor) -> [Cell; 2] {
+    let Load { vcpus, vcpus_used, memory_mib, memory_mib_used, .. } = host.load;
     let bytes = |mib: i64| mib.unsigned_abs() << 20;
 
     // Processors are shared, so more vCPUs than those are no shortage.
     let vcpus = Cell::Number(format!("{vcpus_used} on {vcpus} processors"), vcpus_used.unsigned_abs());
     let memory = usage(bytes(memory_mib_used), bytes(memory_mib), format::bytes);
-    [Cell::number(running_vms.unsigned_abs()), vcpus, memory]
+    [vcpus, memory]
+}
+
+/// By the hosts' names.
+async fn statuses(session: &Session) -> Result<BTreeMap<String, HostStatus>, Fault> {
+    // A leader of release 0.5 lacks the call.
+    let all = match session.api.host_statuses().await {
+        Err(error) if error.status() == Some(404) => Vec::new(),
+        result => result?,
+    };
+    Ok(all.into_iter().map(|status| (status.name.clone(), status)).collect())
+}
+
+fn updates(status: &HostStatus) -> Cell {
+    let pending = status.updates.map(|all| match (all, status.security_updates) {
+        (0, _) => Cell::text("None"),
+        (_, 0) => Cell::badge(format!("{all} pending"), Tone::Idle),
+        (_, security) => Cell::badge(format!("{all} pending, {security} for security"), Tone::Warn),
+    });
+    Cell::list(
+        pending.into_iter().chain(status.needs_reboot.then(|| Cell::badge("Needs a reboot", Tone::Warn))),
+    )
+}
+
+/// What it has reported: the load of its processors, its memory in use, its version and its updates.
+fn reported(host: &Hypervisor, status: Option<&HostStatus>) -> [Cell; 4] {
+    let Some(status) = status else { return [""; 4].map(Cell::text) };
+    [
+        status.cpu_percent.map_or(Cell::text(""), percentage),
+        usage(status.memory_used, host.load.memory_mib.unsigned_abs() << 20, format::bytes),
+        Cell::text(&status.version),
+        updates(status),
+    ]
 }
 
 /// The newest migrations: of all, or those that a filter finds.
@@ -89,19 +123,30 @@ async fn migrations(session: &Session, filter: Option<(&str, &str)>) -> Result<S
 }
 
 pub async fn list(session: &Session, visit: &Visit) -> Outcome {
-    const COLUMNS: [Column; 6] = [
+    const COLUMNS: [Column; 8] = [
         Column("Name", "name"),
         Column("State", "state"),
         Column("Servers", "servers"),
-        Column("vCPUs", "vcpus"),
-        Column("Memory", "memory"),
-        Column("Address", ""),
+        Column("Allocated", "allocated"),
+        Column("CPU load", "cpu"),
+        Column("Memory in use", "memory"),
+        Column("Version", "version"),
+        Column("Updates", "updates"),
     ];
 
+    let statuses = statuses(session).await?;
     let rows = hypervisors(session, None).await?.into_iter().map(|host| {
-        let [servers, vcpus, memory] = load(&host);
-        let address = Cell::code(&host.host_ip);
-        Row::new("", [host_link(Some(&host.summary.name)), state(&host), servers, vcpus, memory, address])
+        let name = host.summary.name.as_str();
+        let servers = Cell::number(host.load.running_vms.unsigned_abs());
+        let taken = host.load.memory_mib_used.unsigned_abs() << 20;
+        let allocated =
+            Cell::Number(format!("{} vCPU, {}", host.load.vcpus_used, format::bytes(taken)), taken);
+
+        let [cpu, memory, version, updates] = reported(&host, statuses.get(name));
+        Row::new(
+            name,
+            [host_link(Some(name)), state(&host), servers, allocated, cpu, memory, version, updates],
+        )
     });
 
     let table =
@@ -125,8 +170,19 @@ pub async fn show(session: &Session, visit: &Visit, name: &str) -> Outcome {
     });
 
     let columns = [Column("Name", "name"), Column("State", "state"), Column("Flavor", "flavor")];
-    let [_, vcpus, memory] = load(&host);
-    let mut facts = vec![("vCPUs", vcpus), ("Memory", memory), ("Address", Cell::code(&host.host_ip))];
+    let status = statuses(session).await?.remove(name);
+    let [cpu, memory, version, updates] = reported(&host, status.as_ref());
+    let [vcpus, allocated_memory] = allocated(&host);
+    let mut facts = vec![
+        ("CPU load", cpu),
+        ("Memory in use", memory),
+        ("Address", Cell::code(&host.host_ip)),
+        ("Allocated vCPUs", vcpus),
+        ("Allocated memory", allocated_memory),
+        ("Version", version),
+        ("Kernel", Cell::text(status.map(|status| status.kernel).unwrap_or_default())),
+        ("Updates", updates),
+    ];
     facts.extend(host.service.disabled_reason.as_ref().map(|why| ("Disabled for", Cell::text(why))));
 
     let switch = match host.summary.status == "enabled" {
@@ -135,10 +191,22 @@ pub async fn show(session: &Session, visit: &Visit, name: &str) -> Outcome {
     };
 
     let page = Page::new(name).under("Hosts", URL).state(state(&host)).live(Live::OnChange);
+    let page = page.action(Action::link("Graphs", format!("{url}/graphs")));
     let page = page.action(switch).action(Action::link("Drain", format!("{url}/drain")).primary());
     let servers = Section::new("Servers").with(Table::new("servers", &columns, rows).paged(visit));
     let migrations = migrations(session, Some(("host", name))).await?;
     Ok(page.with(Block::Facts(facts)).with(servers).with(migrations).into())
+}
+
+pub async fn graphs(session: &Session, visit: &Visit, name: &str) -> Outcome {
+    let page = Page::new("Graphs").under(name, below(URL, name));
+    match session.api.host_usage(name, cloud::usage::seconds(visit)).await.map_err(Fault::from) {
+        Ok(history) => Ok(cloud::usage::graphs(page, visit, &history.usage, "in use").into()),
+        Err(fault) if fault.status == 409 => {
+            Ok(page.live(Live::OnChange).with(Block::Notice(Tone::Warn, fault.message)).into())
+        }
+        Err(fault) => Err(fault),
+    }
 }
 
 pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> Outcome {

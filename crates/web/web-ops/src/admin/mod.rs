@@ -3,9 +3,12 @@
 mod changes;
 mod common;
 mod flavors;
+mod groups;
 mod hosts;
 mod members;
 mod projects;
+mod roles;
+mod search;
 mod sentence;
 mod servers;
 mod users;
@@ -18,7 +21,7 @@ use crate::storage::{self, Cluster};
 use http_core::{CLIENT_HEADER, Fault, Request};
 use observer::Server;
 use rados::Local;
-use web::cloud::{Extension, Session, no_page};
+use web::cloud::{Extension, Search, Session, no_page};
 use web::{LocalFuture, NavGroup, Response, Visit};
 
 /// What the pages read beside the API.
@@ -95,12 +98,14 @@ impl<B: Backend> Operator<B> {
             ["admin", "members", name, "remove"] => members::remove(session, visit, name).await,
             ["admin", "hosts"] => hosts::list(session, visit).await,
             ["admin", "hosts", name] => hosts::show(session, visit, name).await,
+            ["admin", "hosts", name, "graphs"] => hosts::graphs(session, visit, name).await,
             ["admin", "hosts", name, action] => hosts::act(session, visit, name, action).await,
             ["admin", "servers"] => servers::list(session, visit).await,
             ["admin", "servers", id] => hosts::server(session, backend.server(id), &backend.clusters()).await,
             ["admin", "servers", id, "migrate"] => hosts::migrate(session, visit, id).await,
             ["admin", "flavors", rest @ ..] => flavors::route(session, visit, rest).await,
             ["admin", "users", rest @ ..] => users::route(session, visit, rest).await,
+            ["admin", "groups", rest @ ..] => groups::route(session, visit, rest).await,
             ["admin", "projects", rest @ ..] => projects::route(session, visit, rest).await,
             ["admin", "changes"] => changes::list(visit, backend.audit_log(changes::TAIL_BYTES).await),
             _ => Err(no_page()),
@@ -120,10 +125,19 @@ impl<B: Backend> Extension for Operator<B> {
             ("Flavors", flavors::URL),
             ("Projects", projects::URL),
             ("Users", users::URL),
+            ("Groups", groups::URL),
             ("Members", members::URL),
             ("Changes", "/dashboard/admin/changes"),
         ];
         [manage::home_nav(), NavGroup { title: "Cloud", links }].into_iter().chain(manage::nav()).collect()
+    }
+
+    fn search<'a>(
+        &'a self,
+        session: &'a Session,
+        search: &'a mut Search,
+    ) -> LocalFuture<'a, Result<(), Fault>> {
+        Box::pin(search::add(session, search))
     }
 
     fn handle<'a>(

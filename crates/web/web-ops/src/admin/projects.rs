@@ -1,6 +1,7 @@
 //! Projects, and their quotas in all services.
 
 use super::common::{Managed, Outcome, act, below, domain_names, select};
+use super::groups;
 use cloud_api::identity::{Project, ProjectRequest, User};
 use cloud_client::{Api, Call, QuotaService};
 use http_core::Fault;
@@ -172,7 +173,9 @@ async fn show(session: &Session, project: &Project) -> Outcome {
     let assignments = session.api.role_assignments(&[("scope.project.id", project.id.as_str())]).await?;
     let rows = assignments.iter().map(|assignment| {
         let who = match (&assignment.group, &assignment.user) {
-            (Some(group), _) => Cell::text(format!("group {}", group.names.name())),
+            (Some(group), _) => {
+                Cell::link(format!("group {}", group.names.name()), below(groups::URL, &group.id))
+            }
             (None, Some(user)) => Cell::link(user.names.name(), below(User::LIST, &user.id)),
             (None, None) => Cell::text(""),
         };
@@ -187,7 +190,10 @@ async fn show(session: &Session, project: &Project) -> Outcome {
         .with(Block::Facts(facts))
         .with(quotas.with(Block::Meters(meters.collect())));
     Ok(page
-        .with(Section::new("Members").with(members.empty("It has none. Add a role on a user's page.")))
+        .with(
+            Section::new("Members")
+                .with(members.empty("It has none. Add a role on the page of a user or a group.")),
+        )
         .into())
 }
 

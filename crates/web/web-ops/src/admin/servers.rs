@@ -39,26 +39,32 @@ fn row(server: &Server, projects: &BTreeMap<String, String>) -> Row {
     Row::new(server.id.as_str(), cells)
 }
 
-/// The newest servers, up to [`SERVERS_MAX`].
-async fn rows(session: &Session) -> Result<Vec<Row>, Fault> {
-    let projects = session.api.list::<Project>(&[]).await?;
-    let projects = projects.into_iter().map(|project| (project.id.to_string(), project.name)).collect();
-
+/// Visits the newest servers, up to [`SERVERS_MAX`].
+pub async fn visit_all(session: &Session, mut visit: impl FnMut(&Server)) -> Result<(), Fault> {
     let limit = PAGE.to_string();
-    let mut rows = Vec::new();
     let mut marker = None::<String>;
-    loop {
+    for _ in 0..SERVERS_MAX / PAGE {
         let mut query = vec![("all_tenants", "1"), ("limit", limit.as_str())];
         query.extend(marker.as_deref().map(|id| ("marker", id)));
         let page = session.api.list::<Server>(&query).await?;
 
-        rows.extend(page.iter().map(|server| row(server, &projects)));
-        if page.len() < PAGE || rows.len() >= SERVERS_MAX {
-            return Ok(rows);
+        page.iter().for_each(&mut visit);
+        if page.len() < PAGE {
+            break;
         }
         marker = page.last().map(|last| last.id.to_string());
         tokio::task::yield_now().await;
     }
+    Ok(())
+}
+
+async fn rows(session: &Session) -> Result<Vec<Row>, Fault> {
+    let projects = session.api.list::<Project>(&[]).await?;
+    let projects = projects.into_iter().map(|project| (project.id.to_string(), project.name)).collect();
+
+    let mut rows = Vec::new();
+    visit_all(session, |server| rows.push(row(server, &projects))).await?;
+    Ok(rows)
 }
 
 pub async fn list(session: &Session, visit: &Visit) -> Outcome {

@@ -1,10 +1,11 @@
-//! Users, and their roles in projects.
+//! Users, with their roles and tokens.
 
 use super::common::{Managed, Outcome, act, below, domain_names, select};
-use cloud_api::IdOf;
-use cloud_api::identity::{Project, Role, RoleAssignment, User, UserRequest};
+use super::groups;
+use super::roles::Holder;
+use cloud_api::identity::{User, UserRequest};
 use cloud_client::{Api, Call};
-use web::cloud::{Session, no_page, submit};
+use web::cloud::{Session, no_page, submit, tokens};
 use web::{Action, Block, Cell, Column, Field, Form, Live, Page, Row, Section, Table, Visit};
 
 pub const URL: &str = "/dashboard/admin/users";
@@ -45,8 +46,8 @@ pub async fn route(session: &Session, visit: &Visit, path: &[&str]) -> Outcome {
             };
             submit(user.subpage("Set password"), form.cancel(user.url()), set).await
         }
-        ["roles"] => grant(session, visit, &user).await,
-        ["roles", project, role] => revoke(session, visit, &user, &(*project).into(), &(*role).into()).await,
+        ["roles", rest @ ..] => holder(&user).route(session, visit, rest).await,
+        ["tokens", id] => tokens::delete(session, visit, &user.id, id, (&user.name, &user.url())).await,
         [action] => act(session, visit, &user, action, "Its roles and credentials go with it.").await,
         _ => Err(no_page()),
     }
@@ -99,81 +100,19 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
     .await
 }
 
-fn role_row(user: &User, RoleAssignment { scope, role, .. }: &RoleAssignment) -> Row {
-    let location = match (&scope.project, &scope.domain) {
-        (Some(project), _) => Cell::link(project.names.name(), below(Project::LIST, &project.id)),
-        (None, Some(domain)) => Cell::text(format!("domain {}", domain.names.name())),
-        (None, None) => Cell::text("the system"),
-    };
-    let project = scope.project.as_ref().map(|project| project.id.as_str());
-    let row = Row::new(
-        format!("{} {}", project.unwrap_or_default(), role.id),
-        [location, Cell::text(role.names.name())],
-    );
-
-    match project.filter(|_| scope.inherited_to.is_none()) {
-        Some(project) => {
-            let url = below(&below(&(user.url() + "/roles"), project), &role.id);
-            row.action(Action::link("Remove", url).danger())
-        }
-        None => row,
-    }
+fn holder(user: &User) -> Holder<'_, User> {
+    Holder { id: &user.id, name: &user.name, url: user.url() }
 }
 
 async fn show(session: &Session, user: &User) -> Outcome {
-    let assignments = session.api.role_assignments(&[("user.id", user.id.as_str())]).await?;
-    let rows = assignments.iter().map(|assignment| role_row(user, assignment));
-    let roles = Table::new("roles", &[Column("In", ""), Column("Role", "")], rows);
-    let roles = Section::new("Roles")
-        .action(Action::link("Add role", user.url() + "/roles"))
-        .with(roles.empty("It has no role of its own. Add one, so that it can work in a project."));
+    let empty = "It has no role of its own. Add one, so that it can work in a project.";
+    let roles = holder(user).section(session, "user.id", empty).await?;
+    let tokens = tokens::table(session, &user.id, &(user.url() + "/tokens")).await?;
 
-    let facts = vec![("ID", Cell::code(user.id.as_str())), ("Email", Cell::text(user.email()))];
+    let groups = Cell::list(session.api.groups_of(&user.id).await?.iter().map(groups::link));
+    let facts =
+        vec![("ID", Cell::code(user.id.as_str())), ("Email", Cell::text(user.email())), ("Groups", groups)];
     let page = Page::new(user.name()).under("Users", URL).state(user.state()).live(Live::OnChange);
     let page = page.action(Action::link("Set password", user.url() + "/password")).menu(user.actions());
-    Ok(page.with(Block::Facts(facts)).with(roles).into())
-}
-
-async fn grant(session: &Session, visit: &Visit, user: &User) -> Outcome {
-    let roles = session.api.list::<Role>(&[]).await?;
-    let member =
-        roles.iter().find(|role| role.name == "member").map(|role| role.id.clone()).unwrap_or_default();
-    let roles = roles.into_iter().map(|role| (role.id.to_string(), role.name));
-    let projects = session.api.list::<Project>(&[]).await?;
-    let projects = projects.into_iter().map(|project| (project.id.to_string(), project.name));
-
-    let fields = [
-        select("project", "Project", projects.collect()),
-        select("role", "Role", roles.collect())
-            .value(member)
-            .hint("The role admin in any project administers the whole cloud."),
-    ];
-    let form = Form::new(visit, "Add role", fields).cancel(user.url());
-    submit(user.subpage("Add role"), form, async |form| {
-        session.api.grant_role(&form.get("project").into(), &user.id, &form.get("role").into()).await?;
-        Ok(user.url())
-    })
-    .await
-}
-
-async fn revoke(
-    session: &Session,
-    visit: &Visit,
-    user: &User,
-    project: &IdOf<Project>,
-    role: &IdOf<Role>,
-) -> Outcome {
-    let project = session.api.show(project).await?;
-    let role = session.api.show(role).await?;
-
-    let subject = Cell::list([role.name.as_str(), "in", project.name()].map(Cell::text));
-    let form = Form::new(visit, "Remove", [])
-        .confirm("Remove this role?", vec![subject])
-        .danger()
-        .cancel(user.url());
-    submit(user.subpage("Remove role"), form, async |_| {
-        session.api.revoke_role(&project.id, &user.id, &role.id).await?;
-        Ok(user.url())
-    })
-    .await
+    Ok(page.with(Block::Facts(facts)).with(roles).with(Section::new("Tokens").with(tokens)).into())
 }

@@ -90,13 +90,21 @@ pub fn usage(used: u64, total: u64, amount: fn(u64) -> String) -> Cell {
     }
 
     let percent = (u128::from(used) * 100).div_ceil(total.into()).min(100) as u64;
+    bar(percent, format!("{} of {}", amount(used), amount(total)))
+}
+
+/// A bar that is so full.
+pub fn percentage(percent: u64) -> Cell {
+    bar(percent.min(100), format!("{percent} %"))
+}
+
+fn bar(percent: u64, text: String) -> Cell {
     let tone = match percent {
         0..85 => "",
         85..95 => "warn",
         _ => "bad",
     };
 
-    let text = format!("{} of {}", amount(used), amount(total));
     // It sorts by its text, which begins with the percentage.
     Cell::List(vec![Html::of(&Usage { percent, tone, text })], format!("{percent:03}"))
 }

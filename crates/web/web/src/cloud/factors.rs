@@ -14,9 +14,13 @@ use qrcodegen::{QrCode, QrCodeEcc};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// The side bar's links to the user's own password and authenticator.
+/// The side bar's links to the user's own password, authenticator and tokens.
 pub fn nav() -> NavGroup {
-    let links = vec![("Password", "/dashboard/password"), ("Second factor", "/dashboard/totp")];
+    let links = vec![
+        ("Password", "/dashboard/password"),
+        ("Second factor", "/dashboard/totp"),
+        ("Tokens", super::tokens::URL),
+    ];
     NavGroup { title: "Account", links }
 }
 

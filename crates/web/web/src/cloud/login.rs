@@ -15,11 +15,6 @@ async fn projects(s: &Session) -> Result<Vec<Project>, Fault> {
     Ok(projects)
 }
 
-async fn rescope(s: &Session, project: &str) -> Result<String, Fault> {
-    let auth = Auth::token(&s.api.token()).scoped_to(Named::Id(project));
-    Ok(s.api.issue_token(&auth).await?)
-}
-
 async fn authenticate(client: &Session, form: &Form) -> Result<String, Fault> {
     let user = Named::InDomain(form.get("user"), form.get("domain"));
     let (auth, wrong) = match form.given("passcode") {
@@ -32,7 +27,7 @@ async fn authenticate(client: &Session, form: &Form) -> Result<String, Fault> {
         }
     };
 
-    match client.api.issue_token(&auth).await.map_err(Fault::from) {
+    match client.api.issue_session_token(&auth).await.map_err(Fault::from) {
         Ok(token) => enter(client, &token).await,
         Err(fault) if fault == Fault::unauthorized() => Err(Fault::new(401, wrong)),
         Err(fault) => Err(fault),
@@ -47,7 +42,7 @@ pub async fn enter(client: &Session, token: &str) -> Result<String, Fault> {
     }
 
     match projects(&s).await?.first() {
-        Some(project) => rescope(&s, &project.id).await,
+        Some(project) => s.token_for(&project.id).await,
         None => Err(Fault::new(401, "You have no role in any project. Ask an administrator for one.")),
     }
 }
@@ -78,6 +73,14 @@ pub async fn login(client: &Session, visit: &Visit) -> Outcome {
     .into())
 }
 
+/// Keeps a session in use from ending. After a failure the present token still counts, and the next visit
+/// tries again.
+pub async fn renew(s: &Session, visit: &mut Visit) {
+    if visit.may_renew() && s.renewal.is_some_and(|renewal| renewal.is_due) {
+        visit.renewed = s.token_for(s.project_id()).await.ok();
+    }
+}
+
 /// Revokes the token, so a copy of the cookie is of no use.
 pub async fn logout(s: &Session) -> Outcome {
     s.api.revoke_token().await?;
@@ -90,8 +93,12 @@ pub async fn switch(s: &Session, visit: &Visit) -> Outcome {
         projects.iter().map(|project| (project.id.as_str(), name_or_id(&project.name, &project.id)));
     let field = Field::select("project", "Project", choices).value(s.project_id());
     let form = Form::new(visit, "Switch", [field]).cancel(ROOT);
+    if form.is_valid() && form.get("project") == s.project_id() {
+        // A new token for the same project would be revoked with the old one.
+        return Ok(Response::Redirect(ROOT.to_owned()));
+    }
     if form.is_valid() {
-        let token = rescope(s, form.get("project")).await?;
+        let token = s.token_for(form.get("project")).await?;
         // The logout will know only the new one.
         s.api.revoke_token().await?;
         return Ok(Response::Login(token, ROOT.to_owned()));

@@ -9,6 +9,7 @@ mod balancer_forms;
 mod balancers;
 mod factors;
 mod floating_choice;
+mod image_downloads;
 mod images;
 mod item;
 mod json;
@@ -16,25 +17,29 @@ mod limited_keys;
 mod login;
 mod networks;
 mod object_store;
+mod ova;
 mod overview;
 mod resource;
+mod search;
 mod server_forms;
 mod server_networks;
 mod server_page;
 mod server_snapshots;
 mod servers;
 mod session;
+pub mod tokens;
 mod topology;
-mod usage;
+pub mod usage;
 mod volumes;
 
 pub use json::Json;
 pub use resource::{no_page, submit};
+pub use search::Search;
 pub use server_page::printable;
 pub use servers::server_status;
 pub use session::{Api, ObjectStore, Session};
 
-use crate::{Chrome, LocalFuture, NavGroup, Response, Site, Visit};
+use crate::{Chrome, LocalFuture, NavGroup, Page, Response, Site, Visit};
 use http_core::Fault;
 use std::rc::Rc;
 
@@ -46,6 +51,13 @@ pub trait Extension {
 
     /// The side bar of its pages.
     fn nav(&self) -> Vec<NavGroup>;
+
+    /// Adds what only an operator finds.
+    fn search<'a>(
+        &'a self,
+        session: &'a Session,
+        search: &'a mut Search,
+    ) -> LocalFuture<'a, Result<(), Fault>>;
 
     /// As [`Site::handle`].
     fn handle<'a>(
@@ -73,9 +85,12 @@ fn nav() -> Vec<NavGroup> {
         title,
         links: resources.iter().map(|r| (r.title, r.url)).collect(),
     };
+    let mut compute = group("Compute", &[&servers::SERVERS, &images::IMAGES, &access::KEYS]);
+    compute.links.push((ova::TITLE, ova::URL));
+
     vec![
         NavGroup { title: "", links: vec![("Overview", crate::ROOT)] },
-        group("Compute", &[&servers::SERVERS, &images::IMAGES, &access::KEYS]),
+        compute,
         group("Disks", &[&volumes::VOLUMES, &volumes::SNAPSHOTS, &volumes::BACKUPS]),
         group(
             "Network",
@@ -105,6 +120,8 @@ impl Site for Dashboard {
         let session = client.resume(visit.session.as_deref().ok_or_else(Fault::unauthorized)?).await?;
         let extension = session.is_admin.then_some(&self.extension);
         let s = &session;
+        login::renew(s, visit).await;
+
         let is_operators = matches!(path.first(), Some(&"admin" | &"storage" | &"manage" | &"s3"));
         let operator = extension.filter(|_| is_operators);
         let areas = |e: &Rc<dyn Extension>| {
@@ -119,6 +136,8 @@ impl Site for Dashboard {
             user_id: s.api.user.to_string(),
             account: Some("/dashboard/password"),
             project: operator.is_none().then(|| (s.project.clone(), "/dashboard/projects")),
+            search: Some(search::URL),
+            renewal_seconds: s.renewal.map(|renewal| renewal.period_seconds),
             areas: extension.map(areas).unwrap_or_default(),
             nav: operator.map_or_else(members_nav, |e| e.nav()),
             work: Vec::new(),
@@ -127,6 +146,10 @@ impl Site for Dashboard {
         let pages: LocalFuture<'_, _> = match (path.split_first(), extension) {
             (None, _) => Box::pin(overview::page(s)),
             (Some((&"logout", [])), _) if visit.is_post() => Box::pin(login::logout(s)),
+            (Some((&"session", [])), _) => return Ok(Page::new("Your session goes on").into()),
+            (Some((&"search", [])), _) => Box::pin(search::page(s, visit, extension.map(|e| &**e))),
+            (Some((&"tokens", rest)), _) => Box::pin(tokens::route(s, visit, rest)),
+            (Some((&"import", [])), _) => Box::pin(ova::page(s, visit)),
             (Some((&"projects", [])), _) => Box::pin(login::switch(s, visit)),
             (Some((&"password", [])), _) => Box::pin(login::change_password(s, visit)),
             (Some((&"totp", [])), _) => Box::pin(factors::enroll(s, visit)),

@@ -2,7 +2,8 @@
 
 use super::item::name_or_id;
 use crate::LocalFuture;
-use cloud_client::{Call, Transport};
+use cloud_api::identity::Token;
+use cloud_client::{Auth, Call, Named, Transport};
 use http::{Body, Reply};
 use http_core::{Answer, CLIENT_HEADER, Fault, Method, Request};
 use runtime::System;
@@ -64,6 +65,27 @@ impl Transport for InProcess {
     }
 }
 
+/// A session's token is renewed after a quarter of its life, and at least so often.
+const RENEWAL_SECONDS_MAX: u32 = 300;
+
+/// When a token is exchanged for one that lasts longer.
+#[derive(Clone, Copy)]
+pub(super) struct Renewal {
+    pub period_seconds: u32,
+    pub is_due: bool,
+}
+
+impl Renewal {
+    /// `None` if no token of its session could last longer.
+    fn of(token: &Token) -> Option<Renewal> {
+        token.session_ends_at.filter(|end| *end > token.expires_at)?;
+        let life = token.expires_at.sec.saturating_sub(token.issued_at.sec);
+        let period_seconds = (life / 4).clamp(1, RENEWAL_SECONDS_MAX);
+        let age = System::now().sec.saturating_sub(token.issued_at.sec);
+        Some(Renewal { period_seconds, is_due: age >= period_seconds })
+    }
+}
+
 /// The user behind a request for a page.
 pub struct Session {
     transport: Rc<InProcess>,
@@ -75,6 +97,9 @@ pub struct Session {
     pub project: String,
     /// The user has the role `admin`.
     pub is_admin: bool,
+    /// The names of the user's roles in the project.
+    pub(super) roles: Vec<String>,
+    pub(super) renewal: Option<Renewal>,
 }
 
 impl Session {
@@ -93,6 +118,8 @@ impl Session {
             user: String::new(),
             project: String::new(),
             is_admin: false,
+            roles: Vec::new(),
+            renewal: None,
         }
     }
 
@@ -106,14 +133,28 @@ impl Session {
 
         let label = |name: &Option<String>, id: &str| name_or_id(name.as_deref().unwrap_or_default(), id);
         let project = token.project.as_ref().map(|project| label(&project.name, &project.id));
-        let has_admin_role = token.roles.iter().flatten().any(|role| role.name == "admin");
+        let roles = Vec::from_iter(token.roles.iter().flatten().map(|role| role.name.clone()));
+        let has_admin_role = roles.iter().any(|role| role == "admin");
         Ok(Session {
             transport: self.transport.clone(),
             api: api.identified_by(&token),
             user: label(&token.user.name, &token.user.id),
             project: project.unwrap_or_default(),
             is_admin: has_admin_role && token.is_admin_project != Some(false),
+            roles,
+            renewal: Renewal::of(&token),
         })
+    }
+
+    /// The session's next token, for this project.
+    pub(super) async fn token_for(&self, project: &str) -> Result<String, Fault> {
+        let auth = Auth::token(&self.api.token()).scoped_to(Named::Id(project));
+        Ok(self.api.issue_session_token(&auth).await?)
+    }
+
+    /// The URL by which the browser has reached the cloud, without a path.
+    pub(super) fn origin(&self) -> &str {
+        self.transport.address()
     }
 
     /// The id of the session's project.

@@ -1,6 +1,7 @@
 //! The lines of plots.
 
-use web::plots::{POINTS_MAX, Plot, Unit, Window};
+use web::Html;
+use web::plots::{POINTS_MAX, Plot, Plots, Unit, Window};
 
 fn plot(seconds: u32, times: impl Iterator<Item = u32>) -> Plot {
     let series = [("", times.map(|time| (time, time as f32)).collect())];
@@ -17,4 +18,16 @@ fn a_line_has_a_gap_where_samples_are_missing() {
 fn hours_take_no_more_points_than_minutes() {
     let plot = plot(21_600, (0..21_600).step_by(5));
     assert_eq!(plot.lines[0].path.matches(['M', 'L']).count(), POINTS_MAX as usize);
+}
+
+#[test]
+fn a_plot_has_clock_times_and_the_value_of_each_point() {
+    let plot = plot(3600, [40, 60].into_iter());
+    assert_eq!(plot.lines[0].values, "40=40;60=60;");
+
+    let html = Html::of(&Plots { span: "1 hour", plots: vec![plot] }).to_string();
+    assert!(
+        html.contains(r#"<time datetime="1970-01-01T00:30:00Z" data-format="clock">00:30 UTC<"#),
+        "{html}"
+    );
 }

@@ -1,0 +1,244 @@
+//! [`Order`]: the user's choices for a VM's server, and their form.
+
+use crate::cloud::item::{Item, all};
+use crate::cloud::resource::name_field;
+use crate::cloud::session::Session;
+use crate::format::bytes;
+use crate::{Field, Form};
+use cloud_api::IdOf;
+use cloud_api::compute::flavors::Flavor;
+use cloud_api::network::networks::Network;
+use cloud_api::network::ports::Port;
+use http_core::Fault;
+use serde_json::{Map, Value, json};
+use std::net::IpAddr;
+use vmware_core::{Card, Guest, Hardware, Virtio};
+
+/// The names and labels of a card's fields, and the term by which a refusal names it.
+struct CardFields {
+    network: (&'static str, &'static str),
+    address: (&'static str, &'static str),
+    term: &'static [&'static str],
+}
+
+macro_rules! card_fields {
+    ($($number:literal)*) => {[$(CardFields {
+        network: (concat!("network", $number), concat!("Network of card ", $number)),
+        address: (concat!("address", $number), concat!("Address of card ", $number)),
+        term: &[concat!("card ", $number, ":")],
+    }),*]};
+}
+
+/// A VM of VMware has at most ten cards.
+const CARDS: [CardFields; 10] = card_fields!(1 2 3 4 5 6 7 8 9 10);
+
+/// The description of the ports. They outlast their server, as all do that it has not made itself.
+const PORT_DESCRIPTION: &str = "Of an imported VM";
+
+/// What the form offers.
+pub struct Choices {
+    flavors: Vec<Flavor>,
+    networks: Vec<Network>,
+}
+
+pub struct Order {
+    pub name: String,
+    pub flavor: IdOf<Flavor>,
+    pub vcpus: u32,
+    pub ram_mib: u64,
+    pub hardware: Hardware,
+    pub is_stopped: bool,
+    /// The fields of each card's port.
+    ports: Vec<Map<String, Value>>,
+}
+
+pub fn hardware(guest: &Guest, virtio: Virtio) -> Result<Hardware, Fault> {
+    if guest.cards.len() > CARDS.len() {
+        return Err(Fault::bad_request(format!("This VM has more than {} network cards.", CARDS.len())));
+    }
+    Hardware::of(guest, virtio)
+        .map_err(|why| Fault::bad_request(format!("This VM cannot be imported: {why}.")))
+}
+
+impl Choices {
+    pub async fn load(s: &Session) -> Result<Choices, Fault> {
+        let mut flavors = s.api.list::<Flavor>(&[]).await?;
+        flavors.sort_by_key(|flavor| (flavor.ram_mib, flavor.vcpus, flavor.disk_gib));
+
+        let mut networks = all::<Network>(s).await?;
+        networks.retain(|network| network.shared || s.may_change(&network.standard.project_id));
+        Ok(Choices { flavors, networks })
+    }
+
+    fn flavor_field(&self, guest: &Guest) -> Field {
+        let choices = self.flavors.iter().map(|Flavor { summary, vcpus, ram_mib, .. }| {
+            (summary.id.as_str(), format!("{}: {vcpus} vCPU, {} memory", summary.name, bytes(ram_mib << 20)))
+        });
+        let field =
+            Field::select("flavor", "Flavor", [("", "Choose one".to_owned())].into_iter().chain(choices));
+
+        match self
+            .flavors
+            .iter()
+            .find(|flavor| flavor.vcpus >= guest.vcpus && flavor.ram_mib >= guest.ram_mib)
+        {
+            Some(flavor) => {
+                field.value(flavor.summary.id.as_str()).hint("At first the smallest that fits the VM.")
+            }
+            None => field.hint("None is as large as the VM. An administrator can make one."),
+        }
+    }
+
+    /// A network that has the port group's name is chosen at first.
+    fn card_fields(&self, card: &Card, fields: &CardFields) -> [Field; 2] {
+        let choices = self.networks.iter().map(|network| (network.key(), network.name()));
+        let choices = [("", "Choose one".to_owned())].into_iter().chain(choices);
+        let named = self.networks.iter().find(|network| network.name.eq_ignore_ascii_case(&card.port_group));
+
+        let none =
+            if self.networks.is_empty() { " This project has no network yet: create one first." } else { "" };
+        let network = Field::select(fields.network.0, fields.network.1, choices)
+            .value(named.map_or("", Item::key))
+            .hint(format!("In VMware it is in the port group {}.{none}", card.port_group))
+            .about(fields.term);
+        let address = Field::text(fields.address.0, fields.address.1)
+            .optional()
+            .hint("The one that is set in the guest, unless it uses DHCP.");
+        [network, address]
+    }
+
+    pub fn fields(&self, guest: &Guest) -> Vec<Field> {
+        let drivers = [("emulated", "SATA and cards like VMware's"), ("virtio", "Virtio")];
+        let mut fields = vec![
+            name_field().value(&guest.name).about(&["this name"]),
+            self.flavor_field(guest),
+            Field::select("drivers", "Devices", drivers)
+                .hint("Virtio is faster, but the guest must have its drivers."),
+        ];
+
+        for (card, names) in guest.cards.iter().zip(&CARDS) {
+            fields.extend(self.card_fields(card, names));
+        }
+
+        let mut options = vec![("start", "Start the server")];
+        if !guest.cards.is_empty() {
+            options.push(("macs", "Keep the MAC addresses"));
+            options.push(("unfiltered", "Use no security group, as in VMware"));
+        }
+        fields.push(
+            Field::checks("options", "Options", options).value("macs").value("unfiltered").about(&["untick"]),
+        );
+        fields
+    }
+
+    fn port(
+        &self,
+        s: &Session,
+        form: &Form,
+        card: &Card,
+        number: usize,
+    ) -> Result<Map<String, Value>, Fault> {
+        let refuse = |why: String| Fault::bad_request(format!("Card {number}: {why}"));
+        let names = &CARDS[number - 1];
+        let network = self.networks.iter().find(|network| network.key() == form.get(names.network.0));
+        let network = network.ok_or_else(|| refuse("there is no such network.".into()))?;
+
+        let has = |option: &str| form.all("options").iter().any(|ticked| ticked == option);
+        let mac = card.mac.as_ref().filter(|_| has("macs"));
+        let is_unfiltered = has("unfiltered") && !card.is_filtered;
+        if (mac.is_some() || is_unfiltered) && !s.may_change(&network.standard.project_id) {
+            return Err(Fault::forbidden(format!(
+                "The network {} is another project's, so only an administrator may keep a MAC address there, or \
+                 use no security group. Untick these options, or choose another network.",
+                network.name()
+            )));
+        }
+
+        let mut fields = Map::new();
+        let mut set = |key: &str, value: Value| fields.insert(key.to_owned(), value);
+        set("name", json!(format!("{:.200}-{}", form.get("name"), card.key)));
+        set("description", json!(PORT_DESCRIPTION));
+        set("network_id", json!(network.key()));
+        set("admin_state_up", json!(!card.is_unplugged));
+
+        if let Some(mac) = mac {
+            set("mac_address", json!(mac));
+        }
+        if is_unfiltered {
+            set("port_security_enabled", json!(false));
+        }
+        if is_unfiltered || card.is_filtered {
+            set("security_groups", json!([]));
+        }
+        if let Some(text) = form.given(names.address.0) {
+            let address: IpAddr = text.parse().map_err(|_| refuse(format!("{text} is no IP address.")))?;
+            set("fixed_ips", json!([{"ip_address": address}]));
+        }
+        Ok(fields)
+    }
+
+    /// What a valid form asks for.
+    pub fn order(&self, s: &Session, form: &Form, guest: &Guest) -> Result<Order, Fault> {
+        let flavor = self.flavors.iter().find(|flavor| flavor.summary.id.as_str() == form.get("flavor"));
+        let flavor = flavor.ok_or_else(|| Fault::bad_request("There is no such flavor."))?;
+        if form.get("name").chars().count() > 255 {
+            return Err(Fault::bad_request("This name has more than 255 characters."));
+        }
+
+        let virtio = match form.get("drivers") {
+            "emulated" => Virtio::NONE,
+            "virtio" => Virtio::ALL,
+            _ => return Err(Fault::bad_request("There are no such drivers.")),
+        };
+
+        let mut ports = Vec::new();
+        for (number, card) in (1..).zip(&guest.cards) {
+            ports.push(self.port(s, form, card, number)?);
+        }
+
+        Ok(Order {
+            name: form.get("name").to_owned(),
+            flavor: flavor.summary.id.clone(),
+            vcpus: flavor.vcpus,
+            ram_mib: flavor.ram_mib,
+            hardware: hardware(guest, virtio)?,
+            is_stopped: !form.all("options").iter().any(|option| option == "start"),
+            ports,
+        })
+    }
+}
+
+/// True if a port has the MAC address or the address that these fields ask for.
+fn is_in_the_way(port: &Port, fields: &Map<String, Value>) -> bool {
+    let field = |name: &str| fields.get(name).unwrap_or(&Value::Null);
+    let address = &field("fixed_ips")[0]["ip_address"];
+    let has_address = port.fixed_ips.iter().any(|fixed| *address == fixed.ip_address.to_string());
+    *field("network_id") == port.network_id.as_str()
+        && (*field("mac_address") == port.mac_address || has_address)
+}
+
+impl Order {
+    /// A VM that is imported again must get the addresses of its deleted server.
+    async fn delete_former_ports(&self, s: &Session) -> Result<(), Fault> {
+        for port in s.api.list::<Port>(&[("project_id", s.project_id())]).await? {
+            let is_former = port.standard.description == PORT_DESCRIPTION && port.device_id.is_empty();
+            if is_former && self.ports.iter().any(|fields| is_in_the_way(&port, fields)) {
+                s.api.delete(&port.id).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the ports. Those that exist are in `made`, also after a refusal.
+    pub async fn create_ports(&self, s: &Session, made: &mut Vec<IdOf<Port>>) -> Result<(), Fault> {
+        self.delete_former_ports(s).await?;
+        for (number, fields) in (1..).zip(&self.ports) {
+            let created = s.api.recreate_port(fields.clone()).await.map_err(Fault::from);
+            made.push(
+                created
+                    .map_err(|fault| Fault::new(fault.status, format!("Card {number}: {}", fault.message)))?,
+            );
+        }
+        Ok(())
+    }
+}
