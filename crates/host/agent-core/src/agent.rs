@@ -17,6 +17,7 @@ use crate::next::{Known, Next, Plugged, is_done, next, power_state};
 use crate::secrets::Secrets;
 use crate::supervision::{Omen, RestartTimes, RunRecord, Supervision};
 use crate::transfer::{Action, Lane, View};
+use host_state::hardware::GuestSize;
 use host_state::identity::{HostIdentity, IdentityStage};
 use host_state::migration::{self as wire, PeerRequest, PeerResponse};
 use host_state::source::DiskSource;
@@ -93,6 +94,7 @@ enum PowerAction {
     Remove,
     Pause,
     Resume,
+    Enlarge(GuestSize),
 }
 
 #[derive(Debug)]
@@ -308,6 +310,8 @@ impl Agent {
 
     fn handle_lifecycle(&mut self, now: Duration, uuid: Uuid, what: Lifecycle) {
         let crash_id = self.new_crash_id();
+        let is_enlarging = (self.tickets.values())
+            .any(|purpose| matches!(purpose, Purpose::Power(of, PowerAction::Enlarge(_), _) if *of == uuid));
         let Some(server) = self.servers.get_mut(&uuid) else { return };
         server.known_at = self.last;
         let known = &mut server.known;
@@ -320,6 +324,7 @@ impl Agent {
             }
             // The command in flight may still succeed, and the guest would then count as running.
             Lifecycle::Stopped(ShutoffReason::Crashed) => server.is_unsure = true,
+            Lifecycle::Stopped(_) if is_enlarging => server.is_unsure = true,
             Lifecycle::Suspended if !server.busy => known.set(Some(State::Paused)),
             Lifecycle::Resumed if !server.busy => known.set(Some(State::Running)),
             Lifecycle::Undefined if !server.busy && !known.state.is_some_and(State::is_active) => {
@@ -635,6 +640,7 @@ impl PowerAction {
             VirtCommand::Remove(_) => PowerAction::Remove,
             VirtCommand::Pause(_) => PowerAction::Pause,
             VirtCommand::Resume(_) => PowerAction::Resume,
+            VirtCommand::Enlarge(_, size) => PowerAction::Enlarge(*size),
             _ => PowerAction::Stop,
         }
     }
@@ -645,6 +651,7 @@ impl Known {
     fn set(&mut self, state: Option<State>) {
         if !state.is_some_and(State::is_active) {
             self.devices.clear();
+            self.size = None;
         }
 
         if state.is_none() {
@@ -733,6 +740,7 @@ impl ServerState {
                 self.supervision.started(now, revision);
                 // (It started with all that its definition has.)
                 if known.defined == self.desired.revision {
+                    known.size = Some(self.desired.size());
                     let state = |leaves| if leaves { Plugged::Out } else { Plugged::In };
                     known.devices =
                         devices(&self.desired).map(|(id, leaves)| (id.clone(), state(leaves))).collect();
@@ -747,6 +755,7 @@ impl ServerState {
             PowerAction::Remove => known.set(None),
             PowerAction::Pause => known.state = Some(State::Paused),
             PowerAction::Resume => known.state = Some(State::Running),
+            PowerAction::Enlarge(size) => known.size = Some(size),
         }
     }
 

@@ -1,6 +1,7 @@
 //! [`next`]: one server as it should be, beside its domain as it is, gives the next command.
 
 use crate::describe::{Storage, disk, domain, id, interface};
+use host_state::hardware::GuestSize;
 use host_state::source::DiskSource;
 use host_state::{Power, Server};
 use libvirt_core::xml::Device;
@@ -19,6 +20,8 @@ pub struct Known {
     pub defined: u64,
     /// Devices by their ids. One that is not named may be plugged in or not.
     pub devices: BTreeMap<String, Plugged>,
+    /// The running guest has at least this size.
+    pub size: Option<GuestSize>,
 }
 
 /// The state of a device in a guest that runs.
@@ -41,6 +44,13 @@ pub enum Next {
     Power(VirtCommand),
     /// This, which changes a device: its id, and its state afterwards.
     Device(String, Plugged, VirtCommand),
+}
+
+/// True if a running guest may have less than its server's size.
+fn may_be_too_small(server: &Server, known: &Known) -> bool {
+    server.hardware.hotplug.is_on()
+        && known.state == Some(State::Running)
+        && known.size != Some(server.size())
 }
 
 /// The command that brings a domain closer to its desired power state, if there is one.
@@ -78,6 +88,7 @@ fn power(storage: &Storage, server: &Server, known: &Known) -> Option<VirtComman
         Power::Running | Power::Paused if known.started < server.start => Some(stop()),
         Power::Running if known.state == Some(State::Paused) => Some(VirtCommand::Resume(uuid)),
         Power::Paused if known.state == Some(State::Running) => Some(VirtCommand::Pause(uuid)),
+        Power::Running if may_be_too_small(server, known) => Some(VirtCommand::Enlarge(uuid, server.size())),
         Power::Running | Power::Paused => None,
     }
 }
@@ -126,7 +137,9 @@ pub fn is_done(s: &Server, k: &Known) -> bool {
     match (s.power, k.state) {
         (Power::Gone, state) => state.is_none(),
         (Power::Off, state) => !state.is_some_and(State::is_active),
-        (Power::Running, Some(State::Running | State::Asleep)) => k.started >= s.start,
+        (Power::Running, Some(State::Running | State::Asleep)) => {
+            k.started >= s.start && !may_be_too_small(s, k)
+        }
         (Power::Paused, Some(State::Paused)) => k.started >= s.start,
         _ => false,
     }

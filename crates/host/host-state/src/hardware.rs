@@ -46,8 +46,11 @@ pub struct Hardware {
     /// and never stored with a server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub custom_cpu: Option<CustomCpu>,
-    /// Without one, each processor is a socket.
+    /// Of all processors that it can have. Without one, each is a socket.
     pub topology: Option<Topology>,
+    /// From format level 5 on.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hotplug: Hotplug,
     /// See [`CPU_LIMITS`].
     pub cpu_limits: Limits,
     /// Performance counters; without a value, as QEMU has them for the processor.
@@ -100,6 +103,7 @@ impl Default for Hardware {
             cpu: CpuModel::Qemu64,
             custom_cpu: None,
             topology: None,
+            hotplug: Hotplug::default(),
             cpu_limits: Limits::new(),
             pmu: None,
             hides_hypervisor: false,
@@ -149,6 +153,26 @@ pub enum CpuModel {
     Qemu64,
     /// The host's model under KVM; x86-64-v2 when emulated.
     Host,
+}
+
+/// How far a guest can grow while it runs. That is fixed when it starts.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Hotplug {
+    pub max_vcpus: Option<u32>,
+    pub max_memory_mib: Option<u64>,
+}
+
+impl Hotplug {
+    pub fn is_on(self) -> bool {
+        self != Hotplug::default()
+    }
+}
+
+/// A guest's processors and memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GuestSize {
+    pub vcpus: u32,
+    pub memory_mib: u64,
 }
 
 /// How a guest's processors are grouped.

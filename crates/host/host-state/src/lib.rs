@@ -161,6 +161,10 @@ pub struct UefiReport {
 }
 
 impl Server {
+    pub fn size(&self) -> hardware::GuestSize {
+        hardware::GuestSize { vcpus: self.vcpus, memory_mib: self.memory_mib }
+    }
+
     /// The sources that its disks name. The host needs their secrets, and can be fenced in their clusters.
     pub fn disk_sources(&self) -> impl Iterator<Item = &source::DiskSource> {
         let copies = self.disks.iter().filter_map(|disk| disk.copy.as_ref()?.source.as_ref());

@@ -13,6 +13,7 @@ use crate::xdr::{BadBytes, Hidden};
 use crate::xml::{BadXml, Device, DeviceName, Domain, Vnc};
 use host_state::cpu::Processor;
 use host_state::diagnostics::Counters;
+use host_state::hardware::GuestSize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
@@ -77,6 +78,8 @@ pub enum VirtCommand {
     /// The guest knows that its disk (by its target) has so many bytes. They are there already: RBD's images
     /// grow without QEMU. A disk is never made smaller.
     Grow(Uuid, String, u64),
+    /// The running guest has at least these processors and this memory. Its definition stays as it is.
+    Enlarge(Uuid, GuestSize),
     /// Takes a step of the copy of a disk: [`Outcome::Copy`].
     Copy(Uuid, Box<DiskCopy>),
     /// Says where the VNC and serial consoles are: [`Outcome::Console`].
@@ -355,6 +358,7 @@ impl VirtCommand {
             | VirtCommand::Attach(uuid, _)
             | VirtCommand::Detach(uuid, _)
             | VirtCommand::Grow(uuid, ..)
+            | VirtCommand::Enlarge(uuid, _)
             | VirtCommand::Copy(uuid, _)
             | VirtCommand::Migrate(uuid, _)
             | VirtCommand::GuestCpu(uuid)

@@ -51,6 +51,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/interruptions", "cloud host ops", 480, 0.7),
     ("cloud/isolation", "host", 10, 0.2),
     ("cloud/key_manager", "cloud ops", 90, 0.9),
+    ("cloud/live_resize", "cloud host", 300, 1.0),
     ("cloud/members", "cloud host web", 20, 0.4),
     ("cloud/migration", "cloud host", 35, 0.8),
     ("cloud/moves", "cloud host ops", 70, 0.8),

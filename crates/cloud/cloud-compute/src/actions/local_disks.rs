@@ -34,7 +34,7 @@ pub fn has_ephemeral(s: &Server) -> bool {
 
 /// The disks that have a snapshot while the server's resize is unconfirmed, each with its new bytes.
 pub fn snapshotted(s: &Server) -> Vec<(String, u64)> {
-    let Some(old) = &s.old_size else { return Vec::new() };
+    let Some(old) = s.old_size.as_ref().filter(|_| !s.hardware.is_resized_live) else { return Vec::new() };
     let root = s.disks.first().filter(|d| d.volume().is_none()).map(|d| (&d.id, s.size.disk_gib));
     let ephemeral = match ephemerals(s)[..] {
         [name] if *name == added_name(s) && old.ephemeral_gib == 0 => None,

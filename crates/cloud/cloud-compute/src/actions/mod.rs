@@ -2,8 +2,10 @@
 //!
 //! - `action_steps`: how each begins. `tasks`: how it is done. `reset`: how a task is broken off.
 //! - `resize`: another size or host, and back. `local_disks`: what that does to disks.
+//! - `live_resize`: a larger size without a reboot.
 
 pub mod action_steps;
+mod live_resize;
 pub mod local_disks;
 pub mod reset;
 pub mod resize;

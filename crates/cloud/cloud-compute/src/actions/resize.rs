@@ -3,8 +3,8 @@
 //! Invariant: a revert takes a disk back to the snapshot of the last resize, and to no earlier one.
 
 use super::action_steps::{begin, check, root};
-use super::local_disks;
 use super::tasks::Steps;
+use super::{live_resize, local_disks};
 use crate::guests::guest;
 use crate::hardware;
 use crate::hosts::scheduler::{RequestSpec, select_host};
@@ -100,9 +100,14 @@ pub fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> 
     let wants: Vec<(&str, u64)> = wants.into_iter().filter(|(_, n)| *n > 0).collect();
     quotas::check(state, &s.project, &s.user, &wants)?;
 
+    s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
+    if live_resize::is_expected(&s, &size) {
+        live_resize::resize(ctx, state, s, size)?;
+        return Ok(Accepted::EMPTY);
+    }
+
     let need = RequestSpec { zone: s.zone.clone(), ..RequestSpec::of(&size) };
     let old = std::mem::replace(&mut s.size, size);
-    s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
     hardware::resize(state, &mut s)?;
     move_to(ctx, state, s, old, MigrationKind::Resize, need)?;
     Ok(Accepted::EMPTY)
@@ -132,6 +137,7 @@ pub fn known_host(state: &State, host: Option<String>) -> Result<Option<String>,
 pub fn commit(s: &mut Server) -> Vec<Step> {
     let snapshotted = local_disks::snapshotted(s);
     (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);
+    s.hardware.is_resized_live = false;
     snapshotted.into_iter().map(|(name, _)| Step::Disks(DiskJob::Forget { name })).collect()
 }
 

@@ -323,6 +323,14 @@ pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
         return advance(state, s, now);
     }
 
+    // The guest runs on, and may have a part of its new size. Its owner must be free to reboot it.
+    if s.hardware.is_resized_live && s.task_state() == Some(TaskState::ResizeFinish) {
+        migrations::task_failed(state, &s.id, now, &why, true);
+        s.old_size = None;
+        s.hardware.is_resized_live = false;
+        return give_up(state, s, now, format!("The guest gets its new size at its next hard reboot: {why}"));
+    }
+
     let Some(task) = &mut s.task else { return };
     if task.late {
         return;

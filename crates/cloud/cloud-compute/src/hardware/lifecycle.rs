@@ -33,6 +33,10 @@ fn has_uefi(machine: &Hardware) -> bool {
 fn profile_of(state: &State, image: &Properties, s: &Server) -> Result<Profile, Fault> {
     let mut profile = profile::resolve(image, &s.size.specs, s.size.vcpus)?;
     profile.machine.tpm.iter().try_for_each(|_| state.check_level(CloudLevel::V3, "TPMs"))?;
+    if profile.machine.hotplug.is_on() {
+        state.check_level(CloudLevel::V5, "live resizes")?;
+        profile::check_hotplug(&s.size)?;
+    }
 
     // Windows reboots by itself after a crash, and would show the device as unknown.
     profile.machine.pvpanic = state.level() >= CloudLevel::V5 && !profile.machine.windows;

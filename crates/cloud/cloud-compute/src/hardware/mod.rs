@@ -20,3 +20,4 @@ mod settings;
 pub use drives::{check_hot_plug, check_volume, drive, host_disks, next_target};
 pub use host_settings::{HostSettings, HostsReport};
 pub use lifecycle::{adopt, check_snapshot, create, iso_name, rebuild, rescue, resize, restore, unrescue};
+pub use profile::{check_flavor, check_hotplug, have_same_settings, hotplug};

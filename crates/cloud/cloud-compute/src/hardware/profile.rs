@@ -3,8 +3,9 @@
 
 use super::limits;
 use super::settings::{Owner, Settings};
+use cloud_state::compute::Size;
 use cloud_state::compute::hardware::{Bus, Profile, Properties};
-use host_state::hardware::{CPU_LIMITS, CpuModel, Firmware, Hardware, Nic, RngRate, Topology};
+use host_state::hardware::{CPU_LIMITS, CpuModel, Firmware, Hardware, Hotplug, Nic, RngRate, Topology};
 use http_core::Fault;
 
 /// The controller for an image that names none.
@@ -39,10 +40,12 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
         bytes,
         period_ms: settings.number("hw_rng:rate_period").filter(|ms| *ms > 0).unwrap_or(1000),
     };
+    let hotplug = hotplug(specs);
     let mut machine = Hardware {
         cpu: CpuModel::Host,
         custom_cpu: None,
-        topology: topology(&settings, vcpus)?,
+        topology: topology(&settings, hotplug.max_vcpus.unwrap_or(vcpus))?,
+        hotplug,
         cpu_limits: limits::of_flavor(&settings, "quota:cpu_", &CPU_LIMITS),
         pmu: settings.agreed("hw_pmu", "hw:pmu")?.map(|is| is == "true"),
         hides_hypervisor: either("img_hide_hypervisor_id", "hw:hide_hypervisor_id"),
@@ -86,6 +89,33 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
 
     let disk_bus = bus("hw_disk_bus").unwrap_or(Bus::Virtio);
     Ok(Profile { machine, disk_bus, cdrom_bus, disk_limits: limits::local_disk(&settings).limits })
+}
+
+/// The room that a flavor gives its servers for a live resize.
+pub fn hotplug(specs: &Properties) -> Hotplug {
+    let settings = Settings::of(&Properties::new(), specs);
+    Hotplug {
+        max_vcpus: settings.number("hw:hotplug_max_vcpus").and_then(|count| count.try_into().ok()),
+        max_memory_mib: settings.number("hw:hotplug_max_memory_mb"),
+    }
+}
+
+/// Refuses a size that is beyond its own room.
+pub fn check_hotplug(size: &Size) -> Result<(), Fault> {
+    let room = hotplug(&size.specs);
+    let key = if room.max_vcpus.is_some_and(|max| max < size.vcpus) {
+        "hw:hotplug_max_vcpus"
+    } else if room.max_memory_mib.is_some_and(|max| max < size.ram_mib) {
+        "hw:hotplug_max_memory_mb"
+    } else {
+        return Ok(());
+    };
+    Err(Fault::bad_request(format!("The flavor's extra spec {key} is less than the flavor's own size.")))
+}
+
+/// True if two flavors ask for the same hardware, apart from their sizes.
+pub fn have_same_settings(one: &Properties, other: &Properties) -> bool {
+    Owner::Flavor.accepted(one).eq(Owner::Flavor.accepted(other))
 }
 
 fn firmware(settings: &Settings, is_q35: bool) -> Result<Firmware, Fault> {

@@ -50,6 +50,9 @@ pub const SETTINGS: &[(&str, &str, Values)] = &[
     ("hw_cpu_max_sockets", "hw:cpu_max_sockets", COUNT),
     ("hw_cpu_max_cores", "hw:cpu_max_cores", COUNT),
     ("hw_cpu_max_threads", "hw:cpu_max_threads", COUNT),
+    // More processors would need an IOMMU in the guest, and more memory over 40 bits of addresses.
+    ("", "hw:hotplug_max_vcpus", Number(1, 255)),
+    ("", "hw:hotplug_max_memory_mb", Number(1, 524_288)),
     ("hw_disk_bus", "", BUSES),
     ("hw_cdrom_bus", "", OneOf(&["scsi", "sata", "ide"])),
     ("hw_scsi_model", "", OneOf(&["virtio-scsi", "lsilogic"])),

@@ -192,7 +192,14 @@ fn machine_of(ctx: &Ctx<'_>, state: &State, server: &Server) -> Machine {
         fault: _,
         rescue: _,
     } = server;
-    let ServerHardware { image: settings, profile, drives: _, before_resize: _, rescue: _ } = hardware;
+    let ServerHardware {
+        image: settings,
+        profile,
+        drives: _,
+        before_resize: _,
+        rescue: _,
+        is_resized_live: _,
+    } = hardware;
     let GuestRecord {
         password,
         // `guest::image` reads it.

@@ -69,6 +69,9 @@ pub struct ServerHardware {
     pub before_resize: Option<Profile>,
     /// It counts while the server has a rescue disk.
     pub rescue: Option<Rescue>,
+    /// Its unconfirmed resize has left guest and disks alone. From format level 5 on.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_resized_live: bool,
 }
 
 impl ServerHardware {
@@ -79,6 +82,7 @@ impl ServerHardware {
 
     /// Goes back to the profile before a resize. A migration has changed none.
     pub fn revert_resize(&mut self) {
+        self.is_resized_live = false;
         if let Some(profile) = self.before_resize.take() {
             self.profile = profile;
         }

@@ -15,6 +15,7 @@ mod identities;
 mod iscsi;
 mod isolation;
 mod ledger;
+mod live_resize;
 mod marks;
 mod members;
 mod migrations;

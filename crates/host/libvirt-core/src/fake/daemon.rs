@@ -5,14 +5,15 @@
 
 mod block_copy;
 mod counters;
+mod hotplug;
 mod incident;
 mod migration;
 
 use crate::calls::{
     AgentCommand, Attach, AuthList, BlockResize, BlockSizes, CONFIG, Create, Define, DefineSecret, Destroy,
     Detach, DetachAlias, DomainByUuid, DomainState, DomainXml, HypervisorVersion, LIVE, Nmi, Open, Procedure,
-    Register, Reset, Resume, START_FORCE_BOOT, START_PAUSED, Save, SecretByUuid, SetSecret, Shutdown,
-    Statistics, Suspend, Undefine, UndefineSecret, XML_INACTIVE,
+    Register, Reset, Resume, START_FORCE_BOOT, START_PAUSED, Save, SecretByUuid, SetProcessors, SetSecret,
+    Shutdown, Statistics, Suspend, Undefine, UndefineSecret, XML_INACTIVE,
 };
 use crate::command::State;
 use crate::event::{Event, Lifecycle, ShutoffReason};
@@ -23,6 +24,7 @@ use crate::xdr;
 use crate::xml::{DeviceName, Element, ObservedDomain};
 use block_copy::BlockCopyJob;
 use bytes::Bytes;
+use host_state::hardware::GuestSize;
 pub use incident::Incident;
 use migration::Job;
 pub(super) use migration::SLICE_TIME;
@@ -41,6 +43,8 @@ pub struct Machine {
     pub state: State,
     /// The disks that its guest has open, each with the last size that a guest was told of.
     pub disks: BTreeMap<String, Option<u64>>,
+    /// While it has a QEMU.
+    pub size: Option<GuestSize>,
 }
 
 /// A QEMU whose guest runs, for tests.
@@ -251,6 +255,9 @@ impl Daemon {
             }),
             Attach::NUMBER => answer(request, |call: Attach| {
                 let device = parse(&call.xml)?;
+                if device.name == "memory" {
+                    return self.add_dimm(call.domain.uuid, device);
+                }
                 if call.flags & LIVE != 0 {
                     self.check_passphrase(&device)?;
                 }
@@ -290,6 +297,9 @@ impl Daemon {
                 self.acts.push(Act::LetGo(call.domain.uuid, call.alias));
                 Ok(())
             }),
+            SetProcessors::NUMBER => {
+                answer(request, |call: SetProcessors| self.set_processors(call.domain.uuid, call.count))
+            }
             BlockSizes::NUMBER => answer(request, |call: BlockSizes| {
                 let source = self.source(call.domain.uuid, call.disk)?;
                 let bytes = self.sizes.get(&source).copied().unwrap_or(DISK_BYTES);
@@ -328,7 +338,8 @@ impl Daemon {
         let machine = |(uuid, guest): (&Uuid, &Guest)| {
             let images = guest.live.iter().flat_map(Live::images);
             let disks = images.map(|image| (image.clone(), self.sizes.get(&image).copied())).collect();
-            (*uuid, Machine { state: State::of(self.state(*uuid).into()), disks })
+            let size = guest.live.as_ref().and_then(|live| crate::xml::size_of(&live.xml));
+            (*uuid, Machine { state: State::of(self.state(*uuid).into()), disks, size })
         };
         self.guests.iter().map(machine).collect()
     }

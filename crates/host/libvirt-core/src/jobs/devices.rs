@@ -4,13 +4,15 @@ use super::context::JobContext;
 use super::power::{find, find_if_exists, state};
 use super::timeouts::JobTimeouts;
 use crate::calls::{
-    Attach, BlockResize, BlockSizes, CONFIG, Detach, DetachAlias, DomainXml, LIVE, RESIZE_BYTES, XML_INACTIVE,
+    Attach, BlockResize, BlockSizes, CONFIG, Detach, DetachAlias, DomainXml, LIVE, RESIZE_BYTES,
+    SetProcessors, XML_INACTIVE,
 };
 use crate::command::{Console, Fault, Outcome};
 use crate::event::{Event, Lifecycle};
 use crate::refusal::ErrorNumber;
 use crate::values::DomainRef;
-use crate::xml::{Device, DeviceName, ObservedDomain};
+use crate::xml::{self, BadXml, Device, DeviceName, Element, ObservedDomain};
+use host_state::hardware::GuestSize;
 use uuid::Uuid;
 
 /// QEMU's and libvirt's messages for a device that the guest was asked for already, or that has just gone.
@@ -102,6 +104,22 @@ pub(super) async fn grow(ctx: &JobContext, uuid: Uuid, disk: String, bytes: u64)
     }
 
     ctx.call(BlockResize { domain, disk, size: bytes, flags: RESIZE_BYTES }).await
+}
+
+pub(super) async fn enlarge(ctx: &JobContext, uuid: Uuid, size: GuestSize) -> Result<(), Fault> {
+    let domain = find(ctx, uuid).await?;
+    let running = Element::parse(&ctx.call(DomainXml { domain: domain.clone(), flags: 0 }).await?)?;
+    let present = xml::size_of(&running).ok_or(BadXml::Strange("a domain lacks its processors or memory"))?;
+
+    if present.memory_mib < size.memory_mib {
+        let xml = xml::next_dimm(&running, size.memory_mib - present.memory_mib).to_xml();
+        ctx.call(Attach { domain: domain.clone(), xml, flags: LIVE }).await?;
+    }
+    if present.vcpus < size.vcpus {
+        ctx.call(SetProcessors { domain, count: size.vcpus, flags: LIVE }).await?;
+    }
+
+    Ok(())
 }
 
 pub(super) async fn console(ctx: &JobContext, uuid: Uuid) -> Result<Outcome, Fault> {

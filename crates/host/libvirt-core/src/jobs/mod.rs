@@ -302,6 +302,7 @@ fn steps(command: VirtCommand, ctx: JobContext, timeouts: JobTimeouts) -> Steps 
             VirtCommand::Attach(uuid, device) => devices::attach(&ctx, uuid, &device).await?,
             VirtCommand::Detach(uuid, name) => devices::detach(&ctx, uuid, &name, &timeouts).await?,
             VirtCommand::Grow(uuid, disk, bytes) => devices::grow(&ctx, uuid, disk, bytes).await?,
+            VirtCommand::Enlarge(uuid, size) => devices::enlarge(&ctx, uuid, size).await?,
             VirtCommand::Copy(uuid, copy) => {
                 return block_copy::step(&ctx, uuid, &copy).await.map(Outcome::Copy);
             }

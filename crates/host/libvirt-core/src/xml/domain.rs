@@ -35,7 +35,6 @@ pub struct Domain {
 impl Domain {
     /// For libvirt.
     pub fn element(&self) -> Element {
-        let kib = self.memory_mib.saturating_mul(1024);
         let has_boot_order = self.disks.iter().any(|d| d.options.boot_order.is_some());
         let io_threads = IoThreads::for_vcpus(self.vcpus);
 
@@ -43,7 +42,7 @@ impl Domain {
             .with("type", if self.accelerated { "kvm" } else { "qemu" })
             .holding([Element::text("name", &self.name), Element::text("uuid", self.uuid)])
             .holding(self.about.iter().map(|a| Element::new("metadata").holding([a.element()])))
-            .holding([Element::text("memory", kib).with("unit", "KiB"), Element::text("vcpu", self.vcpus)])
+            .holding(self.size_elements())
             .holding([io_threads.element()])
             .holding(machine::cputune(&self.hardware))
             .holding([
@@ -71,9 +70,9 @@ impl Domain {
     fn cpu(&self) -> Element {
         let cpu = cpu::of_domain(&self.hardware, self.accelerated);
         let Topology { sockets, cores, threads } =
-            self.hardware.topology.unwrap_or(Topology { sockets: self.vcpus, cores: 1, threads: 1 });
+            self.hardware.topology.unwrap_or(Topology { sockets: self.max_vcpus(), cores: 1, threads: 1 });
         let topology = Element::new("topology").with("sockets", sockets);
-        cpu.holding([topology.with("cores", cores).with("threads", threads)])
+        cpu.holding([topology.with("cores", cores).with("threads", threads)]).holding(self.numa())
     }
 
     fn devices(&self, io_threads: IoThreads) -> Element {

@@ -10,6 +10,7 @@ mod machine;
 mod nova_metadata;
 mod observed;
 pub(crate) mod padding;
+mod size;
 mod vnc;
 
 pub use cpu::{cpu_definition, cpu_features, cpu_models, host_model};
@@ -20,4 +21,5 @@ pub use host_state::hardware::{DiskOptions, Hardware, Nic};
 pub use io_threads::IoThreads;
 pub use nova_metadata::{Flavor, NovaMetadata, Port};
 pub use observed::{Mirror, ObservedDevice, ObservedDomain};
+pub use size::{next_dimm, size_of};
 pub use vnc::{Listen, Vnc};
