@@ -103,8 +103,9 @@ def documented_ports(protocol: str) -> str:
 class Machine(Host):
     """Its system is on nvme0n1, and its blank `drives` are nvme1n1 and so on. Lines run by ssh."""
 
-    def __init__(self, name: str, system: System, drives: int = 0) -> None:
+    def __init__(self, name: str, system: System, drives: int = 0, has_iommu: bool = False) -> None:
         self.name = name
+        self.has_iommu = has_iommu
         self.system = system
         self.dir = WORK / name
         self.address = f"10.77.0.{NAMES[name]}"
@@ -147,7 +148,9 @@ class Machine(Host):
         return f"/dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_drive{number}"
 
     def power_on(self, has_carrier: bool = True) -> None:
-        line = f"""qemu-system-x86_64 -machine q35 -accel tcg -cpu {PROCESSOR} -m 4G -uuid {self.uuid} -S
+        # QEMU's model of Intel's IOMMU also serves an AMD processor. It must come before all other devices.
+        iommu = "-device intel-iommu,intremap=on,caching-mode=on" * self.has_iommu
+        line = f"""qemu-system-x86_64 -machine q35 {iommu} -accel tcg -cpu {PROCESSOR} -m 4G -uuid {self.uuid} -S
             -nodefaults -display none -no-reboot -serial file:{self.dir}/console -device virtio-rng-pci
             -monitor unix:{self.dir}/monitor,server,nowait
             -kernel {self.system.folder}/vmlinuz -initrd {self.system.folder}/initrd.img""".split()
@@ -159,6 +162,7 @@ class Machine(Host):
             line += ["-device", f"virtio-net-pci,id=card{n},netdev=cable{n},mac=02:77:00:00:{n + 2:02x}:{NAMES[self.name]:02x}"]
 
         flags = f"root={self.drive(0)} ro console=ttyS0 quiet panic=-1 net.ifnames=0"
+        flags += " intel_iommu=on iommu=pt" * self.has_iommu
         (self.dir / "monitor").unlink(missing_ok=True)
         with open(self.dir / "qemu.log", "w") as log:
             words = [*line, "-append", f"{flags} {SLOW_MACHINE}"]
@@ -238,8 +242,9 @@ class Machine(Host):
 class Room:
     """A lab in which the hosts that `systems` names are machines, and a web server has the signed repository."""
 
-    def __init__(self, lab: Lab, drives: int = 0, package: str = "loligo", **systems: System) -> None:
+    def __init__(self, lab: Lab, drives: int = 0, package: str = "loligo", has_iommu: bool = False, **systems: System) -> None:
         self.lab = lab
+        self.has_iommu = has_iommu
         self.drives = drives
         self.package = package
         self.systems = systems
@@ -255,7 +260,7 @@ class Room:
         """The package has it."""
 
     def boot(self, *names: str) -> list[Host]:
-        machines = [Machine(name, self.systems[name], self.drives) for name in names if name in self.systems]
+        machines = [Machine(name, self.systems[name], self.drives, self.has_iommu) for name in names if name in self.systems]
         self.machines += machines
         for machine in machines:
             machine.power_on()

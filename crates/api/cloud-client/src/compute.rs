@@ -20,6 +20,7 @@ use cloud_api::volume::volumes::Volume;
 use cloud_api::{Decode, IdOf, Json};
 use http_core::Method;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// A flavor to create.
 #[derive(Clone, Copy)]
@@ -156,6 +157,12 @@ impl Api {
             "id": id, "name": name, "vcpus": vcpus, "ram": ram_mib, "disk": disk_gib,
             "os-flavor-access:is_public": false,
         }))
+    }
+
+    /// Adds extra specs to a flavor.
+    pub fn add_extra_specs(&self, id: &IdOf<Flavor>, specs: &BTreeMap<&str, String>) -> Call<'_, ()> {
+        let body = json!({"extra_specs": specs});
+        self.prepare(Method::Post, &path_of(id, "/os-extra_specs")).body(body).returning_nothing()
     }
 
     /// Lets a project use a private flavor, or no longer.

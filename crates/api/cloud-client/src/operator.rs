@@ -4,7 +4,7 @@ use crate::call::{Prepared, escape};
 use crate::{Api, Call, Error, LocalFuture};
 use bytes::Bytes;
 use cloud_api::compute::operator::{
-    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, Requester,
+    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, PciDevices, Requester,
     Restore, SwapStagingImages, Usage,
 };
 use cloud_api::compute::servers::Server;
@@ -17,6 +17,10 @@ use tls_core::api as tls;
 
 const TLS: &str = "/compute/tls";
 const RESTORES: &str = "/compute/operator/restores";
+
+fn pci_offer_path(host: &str, address: &str) -> String {
+    format!("/compute/hosts/{}/pci-offers/{}", escape(host), escape(address))
+}
 
 fn returning_restore(call: Prepared<'_>) -> Call<'_, Restore> {
     call.within("restore").returning::<Restore>()
@@ -70,6 +74,22 @@ impl Api {
     /// Disables a host, and moves its servers away.
     pub fn drain_host(&self, host: &str) -> Call<'_, Drain> {
         self.prepare(Method::Post, &format!("/compute/hosts/{}/drain", escape(host))).returning::<Drain>()
+    }
+
+    /// The PCI devices of all hosts.
+    pub fn pci_devices(&self) -> Call<'_, PciDevices> {
+        self.prepare(Method::Get, "/compute/pci-devices").returning::<PciDevices>()
+    }
+
+    /// Lets servers get a device.
+    pub fn offer_pci_device(&self, host: &str, address: &str, alias: &str, with_data: bool) -> Call<'_, ()> {
+        let body = json!({"alias": alias, "with_data": with_data});
+        self.prepare(Method::Put, &pci_offer_path(host, address)).body(body).returning_nothing()
+    }
+
+    /// Lets no server get a device any more.
+    pub fn withdraw_pci_device(&self, host: &str, address: &str) -> Call<'_, ()> {
+        self.prepare(Method::Delete, &pci_offer_path(host, address)).returning_nothing()
     }
 
     /// Removes a member of the cloud for good.

@@ -5,7 +5,7 @@
 //! - `servers`: their creation, and how clients see them. `actions`: all that can be done to one.
 //! - `hardware`: the machine that image, flavor and volumes give a server. `guests`: its inside.
 //! - `snapshots`: copies of its disks. `migration`: its move to another host.
-//! - `rebalance`: the moves that even the hosts out.
+//! - `rebalance`: the moves that even the hosts out. `pci`: devices that are passed through.
 //! - `hosts`: their agents, the scheduler, and fencing.
 //! - `resources`: flavors, key pairs, server groups and quotas.
 //! - `operator`: loligo's own calls for operators and the steward.
@@ -22,6 +22,7 @@ mod input;
 mod migration;
 mod operator;
 mod other_services;
+mod pci;
 mod policy;
 mod query;
 pub mod rebalance;
@@ -45,6 +46,7 @@ pub use migration::drain::{DrainProgress, DrainReport, drain, enable, is_back_fr
 pub use operator::images;
 pub use operator::level::finalize;
 pub use operator::metrics::GAUGES;
+pub use pci::offers::{PciCommand, PciListing, PciStatus};
 pub use resources::public_keys;
 pub use servers::adopt;
 pub use snapshots::snapshot_steps::follow_guests;

@@ -24,6 +24,8 @@ cloud_state::rules! {
     OPERATOR_REMOVE_MEMBER = "operator:remove-member", ADMIN;
     BACKUP_RIGHTS = "backup-rights", ANYBODY;
     HOSTS_DRAIN = "hosts:drain", ADMIN;
+    PCI_DEVICES_LIST = "pci-devices:list", ADMIN;
+    PCI_DEVICES_OFFER = "pci-devices:offer", ADMIN;
     TLS_SHOW = "tls:show", ADMIN;
     TLS_UPDATE = "tls:update", ADMIN;
     EXTENSIONS = "extensions", ANYBODY;

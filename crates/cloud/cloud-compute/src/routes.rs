@@ -8,7 +8,7 @@ use crate::operator::{self, level, measured, metrics, saved, steward, tls};
 use crate::resources::{flavors, groups, keys, quotas, usage};
 use crate::servers::{self, attach, create, events, history, lists};
 use crate::snapshots::{restores, server_snapshots};
-use crate::{actions, policy as rule, versions};
+use crate::{actions, pci, policy as rule, versions};
 use cloud_proxies::{addresses, images, networks, security_groups, volumes};
 use cloud_route::{route, under};
 use cloud_state::rights::{Rule, Target};
@@ -101,6 +101,10 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, operator::drain),
     route!(Delete, "/operator/members/{name}", rule::OPERATOR_REMOVE_MEMBER, operator::remove_member),
     route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, measured::of_server),
+    // PCI passthrough.
+    route!(Get, "/pci-devices", rule::PCI_DEVICES_LIST, pci::api::list),
+    route!(Put, "/hosts/{host}/pci-offers/{address}", rule::PCI_DEVICES_OFFER, pci::api::offer),
+    route!(Delete, "/hosts/{host}/pci-offers/{address}", rule::PCI_DEVICES_OFFER, pci::api::withdraw),
     // Snapshots of servers.
     route!(Get, "/servers/{server_id}/snapshots", rule::SERVERS, server_snapshots::list),
     route!(Post, "/servers/{server_id}/snapshots", rule::SERVERS_ACTION, server_snapshots::create),

@@ -37,12 +37,13 @@ fn size(r: Record<'_>, name: &str, ephemeral: &str) -> Result<Size, Fault> {
         ephemeral_gib: number(ephemeral)?,
         swap_mib: number("swap")?,
         specs: r.pairs("extra_specs"),
+        pci: Default::default(),
     })
 }
 
 /// A server has a copy of its flavor. So one of this cloud with the same id or name can give way.
 pub fn flavor(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let Size { flavor: id, name, vcpus, ram_mib, disk_gib, ephemeral_gib, swap_mib, specs } =
+    let Size { flavor: id, name, vcpus, ram_mib, disk_gib, ephemeral_gib, swap_mib, specs, .. } =
         size(r, "name", "OS-FLV-EXT-DATA:ephemeral")?;
     let rxtx_factor: f64 = r.optional("rxtx_factor")?.unwrap_or(1.0);
     // JSON has no such numbers, so the stored flavor could never be read again.

@@ -7,7 +7,7 @@ use crate::requests::Requests;
 use crate::shell::Shell;
 use crate::{admin_reset, backends, backup, bootstrap, directory, rebalance, secret, shared_address};
 use anyhow::{Context, anyhow, ensure};
-use cloud_core::compute::HostSettings;
+use cloud_core::compute::{HostSettings, PciCommand};
 use cloud_core::members::{Command, Member};
 use cloud_core::volume::settings::Change;
 use levels::CloudLevel;
@@ -216,7 +216,7 @@ impl Admin {
             Operation::Hosts(settings) => {
                 let response = self.shell.requests.command(&Command::Hosts(settings.clone())).await;
                 let report = response.map_err(|fault| anyhow!(fault.message))?.hosts;
-                if settings != HostSettings::ShowCpu {
+                if !matches!(settings, HostSettings::ShowCpu | HostSettings::Pci(PciCommand::List)) {
                     tracing::info!("the operator's command is committed: {settings:?}");
                 }
                 Ok(json!(report))

@@ -8,6 +8,7 @@ use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Overcommit, Reserve};
 use crate::invitations::{Claim, Invitation};
 use crate::join_file::{Access, JoinFile};
+use crate::pci::PciCli;
 use crate::random::random;
 use crate::rebalance::RebalanceCli;
 use crate::{admin_credential, admin_reset, backup, hosts};
@@ -74,6 +75,9 @@ enum Command {
     /// Show or choose the CPU model of guests
     #[command(subcommand)]
     Cpu(CpuCommand),
+    /// List the hosts' PCI devices, and offer them to servers
+    #[command(subcommand)]
+    Pci(PciCli),
     /// List, add or remove the pools and clusters that keep volumes
     #[command(subcommand)]
     Backend(BackendCommand),
@@ -212,6 +216,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         Command::Host(HostCommand::Overcommit(command)) => command.run(&member()?),
         Command::Rebalance(command) => command.run(&member()?),
         Command::Cpu(command) => command.run(&member()?),
+        Command::Pci(command) => command.run(&member()?),
         Command::Backend(command) => command.run(&dir),
         Command::Directory(command) => command.run(&member()?),
         Command::Finalize => order(Operation::Finalize),

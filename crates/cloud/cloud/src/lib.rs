@@ -48,6 +48,7 @@ mod operator_login;
 mod own_addresses;
 mod ownership;
 mod passwords;
+mod pci;
 mod peers;
 mod rados_thread;
 mod random;

@@ -14,6 +14,7 @@ use agent_core::Closing;
 use anyhow::{Context, anyhow, bail};
 use host_state::cpu::Processor;
 use host_state::identity::IdentityStage;
+use host_state::pci::PciDevice;
 use host_state::sequence::Sequence;
 use host_state::source::Credential;
 use host_state::{
@@ -49,6 +50,8 @@ pub struct PendingReport {
     pub cpu_features: Option<BTreeSet<String>>,
     /// As [`AgentReport::processor`].
     pub processor: Option<Processor>,
+    /// As [`AgentReport::pci_devices`].
+    pub pci_devices: Option<Vec<PciDevice>>,
     /// As [`AgentReport::guest_cpus`].
     pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
     /// As [`TpmReport::state`], by the server's id.
@@ -213,6 +216,7 @@ pub async fn report_loop(
                     || pending.wired.is_some()
                     || has_facts
                     || has_cpus
+                    || pending.pci_devices.is_some()
                     || !pending.tpms.is_empty()
                     || !pending.uefi.is_empty()
                     || !pending.balancers.is_empty()
@@ -245,6 +249,7 @@ pub async fn report_loop(
             faults: wiring.as_ref().map(|w| w.faults.clone()).unwrap_or_default(),
             router_withdrawals: wiring.as_ref().map(|w| w.router_withdrawals.clone()).unwrap_or_default(),
             processor: pending.borrow().processor.clone(),
+            pci_devices: pending.borrow().pci_devices.clone(),
             guest_cpus: (pending.borrow().guest_cpus.iter().take(GUEST_CPUS_MAX))
                 .map(|(server, features)| (server.clone(), features.clone()))
                 .collect(),
@@ -255,7 +260,10 @@ pub async fn report_loop(
         };
 
         // A large report leaves little of the body.
-        if agent_report.balancers.values().any(|report| report.size() > BALANCER_BYTES_MAX) {
+        let has_large_balancer =
+            agent_report.balancers.values().any(|report| report.size() > BALANCER_BYTES_MAX);
+        agent_report.pci_devices.take_if(|_| has_large_balancer);
+        if has_large_balancer || agent_report.pci_devices.as_ref().is_some_and(|all| !all.is_empty()) {
             agent_report.servers.truncate(1);
             agent_report.guest_cpus.clear();
         }
@@ -301,6 +309,7 @@ pub async fn report_loop(
             pending.console_url.take_if(|url| facts.console_url.as_ref() == Some(url));
             pending.cpu_features.take_if(|features| facts.cpu_features == *features);
             pending.processor.take_if(|processor| agent_report.processor.as_ref() == Some(processor));
+            pending.pci_devices.take_if(|devices| agent_report.pci_devices.as_ref() == Some(devices));
             pending
                 .guest_cpus
                 .retain(|server, features| agent_report.guest_cpus.get(server) != Some(features));

@@ -38,6 +38,11 @@ impl Folder {
         self.0.join("guests.json")
     }
 
+    /// The PCI functions that the agent has taken from the host's drivers, one in each line.
+    pub fn pci_functions(&self) -> PathBuf {
+        self.0.join("pci-functions")
+    }
+
     /// The folder of the pipes by which libvirt saves and restores guests.
     pub fn memory_pipes(&self) -> PathBuf {
         self.0.join("pipes")

@@ -23,6 +23,7 @@ mod key;
 mod leave;
 mod metadata;
 mod networks;
+mod passthrough;
 mod peers;
 mod pivot_marks;
 mod poll;

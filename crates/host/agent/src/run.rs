@@ -14,6 +14,7 @@ use crate::hypervisor::{self, HypervisorDriver};
 use crate::isolation::Isolation;
 use crate::metadata::MetadataService;
 use crate::networks::HostNetworks;
+use crate::passthrough::{Passthrough, PciEvent};
 use crate::peers::{PeerEvent, Peers, Sockets};
 use crate::pivot_marks::PivotMarks;
 use crate::poll::Poll;
@@ -71,6 +72,7 @@ struct Shell {
     cpus: CpuWatch,
     tpms: Tpms,
     uefi: UefiStores,
+    passthrough: Passthrough,
     /// The cloud does not know yet that all guests have the host's identity.
     owes_identity: bool,
     /// As [`DesiredHostState::reports_load`].
@@ -138,18 +140,37 @@ impl Shell {
         }
     }
 
+    fn submit(&mut self, ticket: Ticket, mut command: VirtCommand) {
+        if self.is_key_owed {
+            self.give_key();
+        }
+
+        match self.prepare(ticket, &mut command) {
+            Ok(None) => self.hypervisor.submit(ticket, command),
+            Ok(Some(outcome)) => self.report(Report::Done(ticket, Ok(outcome))),
+            Err(e) => self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}"))))),
+        }
+    }
+
+    fn pci_event(&mut self, event: PciEvent) {
+        match event {
+            PciEvent::Inventory(devices) => {
+                self.pending.send_modify(|pending| pending.pci_devices = Some(devices))
+            }
+            PciEvent::Prepared(ticket, server, Ok(())) => self.submit(ticket, VirtCommand::Start(server)),
+            PciEvent::Prepared(ticket, _, Err(why)) => {
+                self.report(Report::Done(ticket, Err(Fault::Precondition(why))))
+            }
+        }
+    }
+
     fn submit_commands(&mut self) {
         self.run_records.save(self.agent.run_records());
 
-        while let Some((ticket, mut command)) = self.agent.poll_command() {
-            if self.is_key_owed {
-                self.give_key();
-            }
-
-            match self.prepare(ticket, &mut command) {
-                Ok(None) => self.hypervisor.submit(ticket, command),
-                Ok(Some(outcome)) => self.report(Report::Done(ticket, Ok(outcome))),
-                Err(e) => self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}"))))),
+        while let Some((ticket, command)) = self.agent.poll_command() {
+            match command {
+                VirtCommand::Start(server) if self.passthrough.delays_start(ticket, server) => {}
+                command => self.submit(ticket, command),
             }
         }
 
@@ -246,6 +267,11 @@ impl Shell {
             if let Err(e) = self.folder.remove(id) {
                 tracing::warn!("the folder of server {id} stays: {e}");
             }
+        }
+
+        // A fake host must leave the devices of its machine alone.
+        if matches!(self.hypervisor, HypervisorDriver::Libvirt(_)) {
+            self.passthrough.set_desired(&desired);
         }
 
         self.saved_memory.set_desired(&desired);
@@ -355,6 +381,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         cpus: CpuWatch::default(),
         tpms: Tpms::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         uefi: UefiStores::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
+        passthrough: Passthrough::start(&folder).context("cannot start a thread")?,
         owes_identity: false,
         reports_load: Rc::default(),
         peers: peers.clone(),
@@ -446,6 +473,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
             Some((ticket, is_stored)) = shell.marks.next() => {
                 shell.agent.mark_done(shell.began.elapsed(), ticket, is_stored);
             }
+            Some(event) = shell.passthrough.next() => shell.pci_event(event),
             Some(event) = peer_events.recv() => shell.peer_event(event),
             Some((server, to)) = browsers.recv() => shell.locate(server, to),
             Some((command, waiter)) = questions.recv() => shell.answer(command, waiter),

@@ -93,6 +93,9 @@ pub struct Hardware {
     /// The model of a TPM 2.0. From format level 3 on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tpm: Option<String>,
+    /// Devices of the host. They are only sent, as [`Hardware::custom_cpu`] is. From format level 5 on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pci_devices: Vec<crate::pci::PciAssignment>,
     /// The guest has so long to shut down, before its power goes.
     pub shutdown_seconds: u64,
 }
@@ -124,6 +127,7 @@ impl Default for Hardware {
             free_page_reporting: false,
             guest_agent: false,
             tpm: None,
+            pci_devices: Vec::new(),
             shutdown_seconds: 60,
         }
     }

@@ -17,6 +17,7 @@ pub mod identity;
 pub mod incarnation;
 pub mod metadata;
 pub mod migration;
+pub mod pci;
 pub mod peer;
 pub mod ratio;
 pub mod record;
@@ -65,6 +66,9 @@ pub struct DesiredHostState {
     /// The host sends [`usage::HostLoad`]. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reports_load: bool,
+    /// The host reports [`AgentReport::pci_devices`]. From format level 5 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reports_pci: bool,
     /// The cloud has no other host, not even a fenced one. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_only_host: bool,
@@ -377,6 +381,9 @@ pub struct AgentReport {
     /// The CPU models that it can run: at first, and when libvirt has started anew.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processor: Option<cpu::Processor>,
+    /// All devices that it could pass through: at first, and when they have changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pci_devices: Option<Vec<pci::PciDevice>>,
     /// The CPU features of guests that have started, by their servers' ids.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub guest_cpus: BTreeMap<String, BTreeSet<String>>,

@@ -29,6 +29,13 @@ request! {
     pub struct NewAgent: Open {
         host: Late<Text<1, 255>>,
     }
+    /// `PUT /hosts/{host}/pci-offers/{address}`.
+    pub struct OfferPciDevice: Closed {
+        /// The name by which flavors ask for it.
+        alias: Text<1, 255>,
+        /// Also if its drives are not blank.
+        with_data: Defaulted<Flag>,
+    }
     /// `POST /tls/cas`.
     pub struct ReplaceCas: Closed {
         step: CaStep,
@@ -124,6 +131,38 @@ response! {
         name: String,
         /// Why it stays. Null if it moves, or is busy.
         stuck: Option<String>,
+    }
+
+    /// Of `GET /pci-devices`.
+    pub struct PciDevices: Decode {
+        devices: Vec<PciDevice>,
+    }
+
+    /// Functions that a server gets together.
+    pub struct PciDevice: Decode {
+        host: String,
+        /// That of its first function.
+        address: String,
+        name: String,
+        functions: Vec<PciFunction>,
+        /// `not_offered`, `free`, `in_use`, `needs_cleaning`, `unavailable` or `missing`.
+        status: String,
+        /// Why the host needs it itself.
+        obstacle: Option<String>,
+        /// One of its drives is not blank, or the host cannot tell.
+        has_data: bool,
+        alias: Option<String>,
+        /// The id of the server that has it.
+        server: Option<String>,
+    }
+
+    /// One line of `lspci`.
+    pub struct PciFunction: Decode {
+        address: String,
+        vendor_id: String,
+        product_id: String,
+        /// Of an NVMe drive.
+        serial: Option<String>,
     }
 
     /// Of `GET /servers/{server_id}/usage`.

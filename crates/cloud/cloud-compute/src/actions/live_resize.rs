@@ -38,7 +38,7 @@ fn obstacle(server: &Server, new: &Size) -> Option<&'static str> {
         Some("its memory must grow by a multiple of 128 MiB")
     } else if has_other_root || new.ephemeral_gib != old.ephemeral_gib || new.swap_mib != old.swap_mib {
         Some("the new flavor has another root, ephemeral or swap disk")
-    } else if !hardware::have_same_settings(&old.specs, &new.specs) {
+    } else if !hardware::have_same_settings(&old.specs, &new.specs) || new.pci != old.pci {
         Some("the new flavor has other extra specs for hardware")
     } else {
         None
@@ -51,6 +51,7 @@ fn has_room(state: &State, server: &Server, new: &Size) -> bool {
         vcpus: new.vcpus - server.size.vcpus,
         ram_mib: new.ram_mib - server.size.ram_mib,
         host: server.host.clone(),
+        pci: Default::default(),
         ..RequestSpec::of(new)
     };
 

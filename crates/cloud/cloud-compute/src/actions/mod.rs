@@ -22,7 +22,7 @@ use crate::other_services::{self, ImageInfo};
 use crate::servers::view::{self, View};
 use crate::servers::{create, history};
 use crate::snapshots::{self, snapshot_disks};
-use crate::{hardware, policy as rule};
+use crate::{hardware, pci, policy as rule};
 use cloud_api::compute::actions::{
     Lock, NoArguments, Reboot, RebootType, Rebuild, RebuildResponse, RebuiltServer, Rescue, RescueResponse,
     SecurityGroupChange, Unshelve,
@@ -238,6 +238,7 @@ fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resul
 /// The host saves the guest's memory. Hosts of format level 1 cannot, so there the guest is only paused.
 fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "suspend", &[VmState::Active])?;
+    pci::moves::check_suspension(&s)?;
     let saves = state.level() >= CloudLevel::V2;
 
     // A guest that has not started since its last suspension would be left with that old memory.
@@ -453,6 +454,7 @@ fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) 
         return Err(Fault::conflict(message).into());
     }
     check(&s, "os-migrateLive", &[VmState::Active, VmState::Paused])?;
+    pci::moves::check_live(&s).map_err(Fault::bad_request)?;
 
     // A reset of the state may have called it active.
     if !matches!(s.desired.power, Power::Running | Power::Paused) || s.desired.is_suspended {
@@ -541,6 +543,8 @@ fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resu
 /// The host gets rid of it. Its disks stay in Ceph, so it comes back without its image, and at once.
 fn shelve(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "shelve", &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended])?;
+    pci::moves::check_leaving(&s).map_err(Fault::conflict)?;
+
     let mut steps = vec![(TaskState::Shelving, Step::Host(Power::Off))];
     steps.extend(
         snapshots::shelved_image(ctx, state, &s)?.map(|step| (TaskState::ShelvingImageUploading, step)),

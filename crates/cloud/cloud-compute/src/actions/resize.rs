@@ -6,13 +6,13 @@ use super::action_steps::{begin, check, root};
 use super::tasks::Steps;
 use super::{live_resize, local_disks};
 use crate::guests::guest;
-use crate::hardware;
 use crate::hosts::scheduler::{RequestSpec, select_host};
 use crate::migration::{migrations, moves};
 use crate::other_services::ImageInfo;
 use crate::resources::quotas;
 use crate::servers::create;
 use crate::snapshots::snapshot_disks;
+use crate::{hardware, pci};
 use cloud_api::compute::actions::{Migrate, NoArguments, Resize};
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::{Accepted, NoContent};
@@ -106,7 +106,8 @@ pub fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> 
         return Ok(Accepted::EMPTY);
     }
 
-    let need = RequestSpec { zone: s.zone.clone(), ..RequestSpec::of(&size) };
+    let host = s.host.clone().filter(|_| pci::moves::keeps_storage(&s, &size));
+    let need = RequestSpec { zone: s.zone.clone(), host, ..RequestSpec::of(&size) };
     let old = std::mem::replace(&mut s.size, size);
     hardware::resize(state, &mut s)?;
     move_to(ctx, state, s, old, MigrationKind::Resize, need)?;
@@ -116,6 +117,7 @@ pub fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> 
 /// The action `migrate`.
 pub fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Migrate) -> Result<Accepted, Halt> {
     check(&s, "migrate", &[VmState::Active, VmState::Stopped])?;
+    pci::moves::check_leaving(&s).map_err(Fault::conflict)?;
     let need = moves::elsewhere(state, &s, known_host(state, args.host)?);
     s.hardware.before_resize = None;
     let old = s.size.clone();

@@ -2,6 +2,7 @@
 
 use super::cpu;
 use crate::hosts::scheduler;
+use crate::pci::offers::{PciCommand, PciListing};
 use cloud_state::State;
 use cloud_state::compute::{AllocationRatios, Host, Reserved};
 use host_state::cpu::{CpuChoice, CpuReport};
@@ -26,7 +27,12 @@ pub enum HostSettings {
         cpus: Option<u32>,
     },
     /// Sets a host's allocation ratios. One without a value stays as it is.
-    Overcommit { host: String, cpu: Option<Ratio>, ram: Option<Ratio> },
+    Overcommit {
+        host: String,
+        cpu: Option<Ratio>,
+        ram: Option<Ratio>,
+    },
+    Pci(PciCommand),
 }
 
 /// The result of [`HostSettings`].
@@ -50,6 +56,7 @@ pub enum HostsReport {
         /// Its servers take more than that. They stay, and it gets no more.
         is_overfull: bool,
     },
+    Pci(Vec<PciListing>),
 }
 
 impl HostSettings {
@@ -60,6 +67,9 @@ impl HostSettings {
         }
         if let HostSettings::Overcommit { host, cpu, ram } = self {
             return overcommit(state, &host, cpu, ram);
+        }
+        if let HostSettings::Pci(command) = self {
+            return command.apply(state).map(HostsReport::Pci);
         }
 
         state.check_level(CloudLevel::V3, cpu::FEATURE)?;

@@ -124,6 +124,7 @@ pub fn create(
 /// Gives an imported server its hardware. A disk's name may tell another bus than the usual one.
 pub fn adopt(state: &mut State, s: &mut Server, image: &Properties) -> Result<(), Fault> {
     profile::check_flavor(&s.size.specs)?;
+    s.size.pci = crate::pci::requests::of_flavor(state, &s.size.specs)?;
     take_image(s, image)?;
     resolve(state, s)?;
 

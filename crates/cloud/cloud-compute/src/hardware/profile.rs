@@ -44,6 +44,7 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
     let mut machine = Hardware {
         cpu: CpuModel::Host,
         custom_cpu: None,
+        pci_devices: Vec::new(),
         topology: topology(&settings, hotplug.max_vcpus.unwrap_or(vcpus))?,
         hotplug,
         cpu_limits: limits::of_flavor(&settings, "quota:cpu_", &CPU_LIMITS),

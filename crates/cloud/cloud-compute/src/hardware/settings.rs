@@ -148,6 +148,8 @@ impl Owner {
                 Some((_, values)) if values.parse(value).is_none() => {
                     format!(" It can be {}.", values.text())
                 }
+                // `pci::requests` checks it.
+                None if self == Owner::Flavor && key == crate::pci::requests::SPEC => continue,
                 None if self.families().iter().any(|family| key.starts_with(family)) => String::new(),
                 _ => continue,
             };

@@ -102,7 +102,9 @@ pub fn body<T: DeserializeOwned>(ctx: &Ctx<'_>) -> Result<T, Fault> {
 pub fn desired_server(state: &State, s: &Server) -> host_state::Server {
     let named = |id: &str, name: Option<&String>| (id.to_owned(), name.cloned().unwrap_or_default());
     let identity = &state.identity;
-    let (hardware, disks) = crate::hardware::host_disks(state, s);
+    let (mut hardware, disks) = crate::hardware::host_disks(state, s);
+    hardware.pci_devices = state.compute.pci_assignments(s);
+
     let zone =
         s.host.as_deref().map_or_else(|| scheduler::ZONE.to_owned(), |h| scheduler::zone(&state.compute, h));
     host_state::Server {
@@ -162,6 +164,9 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
 
     cpu::handle_report(state, &host.name, &report);
+    if let Some(devices) = &report.pci_devices {
+        crate::pci::offers::handle_report(state, &host.name, devices);
+    }
     if let Some(stage) = report.identity_stage {
         identity::handle_report(state, &host, stage);
     }

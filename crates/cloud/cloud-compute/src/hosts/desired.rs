@@ -123,6 +123,7 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
         reports_crashes: state.level() >= CloudLevel::V5,
         reports_uefi: state.level() >= CloudLevel::V5,
         reports_load: state.level() >= CloudLevel::V5,
+        reports_pci: state.level() >= CloudLevel::V5,
         is_only_host: has_one_host(state),
         router_withdrawals: cloud_network::router_withdrawals(state, host),
     }
@@ -200,6 +201,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
         reports_crashes: state.level() >= CloudLevel::V5,
         reports_uefi: state.level() >= CloudLevel::V5,
         reports_load: state.level() >= CloudLevel::V5,
+        reports_pci: state.level() >= CloudLevel::V5,
         is_only_host: has_one_host(state),
         router_withdrawals: cloud_network::router_withdrawals(state, &host.name),
     })

@@ -32,7 +32,7 @@ fn stranded(state: &State, host: &Host) -> Vec<Server> {
         let need = evacuate::need(&state, &server);
         if let Ok(target) = select_host(&state.compute, &need, server.number.into()) {
             server.host = Some(target);
-            state.compute.servers.put(server);
+            state.compute.save(server);
             continue;
         }
 

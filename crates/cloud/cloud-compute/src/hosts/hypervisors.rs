@@ -345,6 +345,7 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Hal
     state.compute.ceph_identities.remove(&h.name);
     state.compute.stamps.remove(&h.name);
     state.compute.host_cpus.remove(&h.name);
+    crate::pci::offers::forget_host(&mut state.compute, &h.name);
     state.compute.hosts.remove(&h.name);
     other_services::host_removed(state, &h.name);
     Ok(NoContent::EMPTY)

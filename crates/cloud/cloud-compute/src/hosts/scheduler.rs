@@ -6,7 +6,9 @@
 
 use super::aggregate_specs;
 use crate::hardware::cpu::{self, GuestCpu};
-use cloud_state::compute::{Aggregate, AggregatesBy, Host, HostsBy, ServersBy, Size, Tables, Used};
+use cloud_state::compute::{
+    Aggregate, AggregatesBy, Host, HostsBy, PciRequests, ServersBy, Size, Tables, Used,
+};
 use std::collections::BTreeSet;
 
 /// The zone of hosts that no aggregate gives another one.
@@ -37,6 +39,9 @@ pub struct RequestSpec {
     pub wires: BTreeSet<String>,
     /// It comes by a live migration, with this processor.
     pub live: Option<GuestCpu>,
+    pub pci: PciRequests,
+    /// The server whose own PCI devices count as free.
+    pub pci_owner: Option<String>,
 }
 
 impl RequestSpec {
@@ -45,7 +50,8 @@ impl RequestSpec {
             Some((k.strip_prefix("aggregate_instance_extra_specs:")?.to_owned(), v.clone()))
         };
         let specs = size.specs.iter().filter_map(scoped).collect();
-        RequestSpec { vcpus: size.vcpus, ram_mib: size.ram_mib, specs, ..RequestSpec::default() }
+        let pci = size.pci.clone();
+        RequestSpec { vcpus: size.vcpus, ram_mib: size.ram_mib, specs, pci, ..RequestSpec::default() }
     }
 
     /// The needs whose hosts are the same wherever the servers are, and however large.
@@ -139,6 +145,16 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
     for wire in &spec.wires {
         let has = move |h: &Host| h.facts.as_ref().is_some_and(|f| f.bridges.contains_key(wire));
         filters.push((format!("on the physical network {wire}"), Box::new(has)));
+    }
+
+    for (alias, request) in &spec.pci {
+        let has = move |h: &Host| {
+            let own =
+                spec.pci_owner.as_ref().map_or(0, |server| all.pci_claims(server, &h.name, alias).len());
+            own + all.free_pci_offers(&h.name, alias).len() >= request.count
+        };
+        filters
+            .push((format!("with {} free PCI device(s) of the alias {alias}", request.count), Box::new(has)));
     }
 
     if let Some((policy, most, hosts)) = &spec.group {

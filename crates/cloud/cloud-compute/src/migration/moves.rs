@@ -4,8 +4,8 @@ use super::{live_migration, migrations};
 use crate::actions::tasks;
 use crate::hardware::cpu::GuestCpu;
 use crate::hosts::scheduler::{RequestSpec, select_host};
-use crate::other_services;
 use crate::servers::{create, history};
+use crate::{other_services, pci};
 use cloud_state::compute::{
     LiveMigration, Migration, MigrationKind, MigrationStatus, Server, Step, TaskState, VmState,
 };
@@ -36,6 +36,7 @@ pub fn live_spec(state: &State, s: &Server, need: RequestSpec) -> Result<Request
         return Err(format!("Unable to migrate instance ({}) to current host ({name}).", s.id));
     }
 
+    pci::moves::check_live(s)?;
     s.volumes()
         .try_for_each(|volume| other_services::check_not_moving(state, volume))
         .map_err(|fault| fault.message)?;
@@ -77,6 +78,8 @@ pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Resul
 
 /// Moves a stopped server. Its disks are not touched, so nobody has to confirm it.
 pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<(), String> {
+    pci::moves::check_leaving(&s)?;
+
     let now = Timestamp::from(ctx.now);
     let by = migrations::initiator(ctx);
     s.next_host = Some(choose(ctx, state, &elsewhere(state, &s, None))?);

@@ -148,6 +148,7 @@ fn need(
 /// Adds the needs that change with time: those of a server's ports, and of its group's other members.
 pub fn completed(state: &State, mut need: RequestSpec, server: &Server) -> RequestSpec {
     need.wires.extend(other_services::wires_of(state, &server.nics));
+    need.pci_owner = (!need.pci.is_empty()).then(|| server.id.clone());
 
     if let Some(group_id) = &server.group
         && let Some(group) = state.compute.groups.get(group_id)
@@ -182,7 +183,8 @@ pub fn check_image(size: &Size, image: &ImageInfo, has_disk: bool) -> Result<(),
 
 /// The size of a flavor that a request's body names.
 pub fn size_of(ctx: &Ctx<'_>, state: &State, flavor: &str) -> Result<Size, Fault> {
-    Ok(flavors::find(ctx, state, flavor).map_err(|fault| Fault { status: 400, ..fault })?.size())
+    let flavor = flavors::find(ctx, state, flavor).map_err(|fault| Fault { status: 400, ..fault })?;
+    Ok(Size { pci: crate::pci::requests::of_flavor(state, &flavor.specs)?, ..flavor.size() })
 }
 
 /// Validates a request, and works out what its servers have in common. It changes nothing.

@@ -30,6 +30,10 @@ crate::table::tables! {
         hosts: Host,
         /// Their processors.
         host_cpus: super::cpu::HostCpu,
+        /// Their PCI devices.
+        pci_inventories: super::pci::PciInventory,
+        /// Those of the devices that servers may get.
+        pci_offers: super::pci::PciOffer,
         /// The CPU model that the operator has chosen.
         cloud_cpu: super::cpu::CloudCpu,
         /// How often something changed for a host.
@@ -94,6 +98,10 @@ impl Tables {
 
     /// Stores a server, and lets its hosts know if it is their business.
     pub fn save(&mut self, server: Server) {
+        if self.follow_pci_needs(&server) {
+            server.hosts().for_each(|host| self.touch(host));
+        }
+
         let old = self.servers.get(&server.id);
         if old == Some(&server) {
             return;
@@ -191,6 +199,7 @@ impl Flavor {
             ephemeral_gib: self.ephemeral_gib,
             swap_mib: self.swap_mib,
             specs: self.specs.clone(),
+            pci: BTreeMap::new(),
         }
     }
 }

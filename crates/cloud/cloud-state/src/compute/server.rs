@@ -94,6 +94,9 @@ pub struct Size {
     pub ephemeral_gib: u64,
     pub swap_mib: u64,
     pub specs: BTreeMap<String, String>,
+    /// What the specs have asked for when it was taken. From format level 5 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pci: super::pci::PciRequests,
 }
 
 /// Capacity that servers take.

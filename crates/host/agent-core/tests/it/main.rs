@@ -21,6 +21,7 @@ mod members;
 mod migrations;
 mod overcommit;
 mod partial_failures;
+mod passthrough;
 mod peers;
 mod rebalancing;
 mod records;

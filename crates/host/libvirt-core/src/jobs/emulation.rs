@@ -18,8 +18,10 @@ async fn misses_writes(ctx: &JobContext) -> Result<bool, Fault> {
 pub(super) async fn definition(ctx: &JobContext, domain: &Domain) -> Result<Element, Fault> {
     let mut element = domain.element();
 
-    // UEFI places its protected memory by whole MiB.
-    let can_be_padded = !domain.accelerated && domain.hardware.firmware == Firmware::Bios;
+    // UEFI places its protected memory by whole MiB, and memory that can grow belongs to a NUMA node.
+    let has_plain_memory =
+        domain.hardware.firmware == Firmware::Bios && domain.hardware.hotplug.max_memory_mib.is_none();
+    let can_be_padded = !domain.accelerated && has_plain_memory;
     if can_be_padded && misses_writes(ctx).await? {
         padding::pad(&mut element);
     }

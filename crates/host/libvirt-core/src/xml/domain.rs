@@ -84,6 +84,7 @@ impl Domain {
             .holding(self.disks.iter().map(|disk| disk.element(io_threads)))
             .holding(machine::controllers(&self.hardware, self.disks.len() + self.interfaces.len()))
             .holding(self.interfaces.iter().map(Interface::element))
+            .holding(machine::host_devices(&self.hardware))
             .holding(self.console_log.iter().map(serial))
             .holding(self.vnc.iter().map(Listen::element))
             .holding(machine::built_in_devices(&self.hardware))

@@ -3,6 +3,7 @@
 
 use super::Element;
 use host_state::hardware::{CPU_LIMITS, Firmware, Hardware, Limits};
+use host_state::pci::PciFunction;
 
 /// On q35 each device needs a PCI Express port, and no port can be added while the guest runs.
 const SPARE_PORTS: usize = 16;
@@ -104,13 +105,34 @@ pub(super) fn controllers(hardware: &Hardware, devices: usize) -> Vec<Element> {
         hardware.scsi_model.iter().map(|model| controller("scsi", model).with("index", 0)).collect();
     if hardware.is_q35() {
         all.push(controller("pci", "pcie-root"));
-        all.extend(vec![controller("pci", "pcie-root-port"); devices + BUILT_IN_PORTS + SPARE_PORTS]);
+        let ports = devices + host_devices(hardware).len() + BUILT_IN_PORTS + SPARE_PORTS;
+        all.extend(vec![controller("pci", "pcie-root-port"); ports]);
         if !matches!(hardware.nic.model.as_str(), "virtio" | "e1000e") {
             all.push(controller("pci", "pcie-to-pci-bridge"));
         }
     }
 
     all
+}
+
+/// The PCI functions that are passed through. The agent has bound them to VFIO, so libvirt leaves their
+/// drivers alone.
+pub(super) fn host_devices(hardware: &Hardware) -> Vec<Element> {
+    let hostdev = |function: &PciFunction| {
+        let at = function.address;
+        let address = Element::new("address")
+            .with("domain", format!("{:#06x}", at.domain))
+            .with("bus", format!("{:#04x}", at.bus))
+            .with("slot", format!("{:#04x}", at.slot))
+            .with("function", format!("{:#x}", at.function));
+        let parts = [Element::new("driver").with("name", "vfio"), Element::new("source").holding([address])];
+        Element::new("hostdev")
+            .with("mode", "subsystem")
+            .with("type", "pci")
+            .with("managed", "no")
+            .holding(parts)
+    };
+    hardware.pci_devices.iter().flat_map(|device| &device.functions).map(hostdev).collect()
 }
 
 pub(super) fn built_in_devices(hardware: &Hardware) -> Vec<Element> {

@@ -2,6 +2,7 @@
 
 mod changes;
 mod common;
+mod devices;
 mod flavors;
 mod groups;
 mod hosts;
@@ -103,6 +104,7 @@ impl<B: Backend> Operator<B> {
             ["admin", "servers"] => servers::list(session, visit).await,
             ["admin", "servers", id] => hosts::server(session, backend.server(id), &backend.clusters()).await,
             ["admin", "servers", id, "migrate"] => hosts::migrate(session, visit, id).await,
+            ["admin", "devices", rest @ ..] => devices::route(session, visit, rest).await,
             ["admin", "flavors", rest @ ..] => flavors::route(session, visit, rest).await,
             ["admin", "users", rest @ ..] => users::route(session, visit, rest).await,
             ["admin", "groups", rest @ ..] => groups::route(session, visit, rest).await,
@@ -122,6 +124,7 @@ impl<B: Backend> Extension for Operator<B> {
         let links = vec![
             ("All servers", servers::URL),
             ("Hosts", hosts::URL),
+            ("PCI devices", devices::URL),
             ("Flavors", flavors::URL),
             ("Projects", projects::URL),
             ("Users", users::URL),

@@ -1,0 +1,240 @@
+//! The records of PCI passthrough: what hosts have, what the operator offers, and which server has it.
+//!
+//! A device has one [`PciOffer`], and that has one claim. So two servers never have the same device. Claims
+//! follow from a server's hosts and sizes, whenever [`Tables::save`] stores it.
+
+use super::rows::Tables;
+use super::server::{Server, ServersBy, Size};
+use crate::index::{Entries, IndexKey};
+use crate::owned::Owned;
+use crate::table::Row;
+use host_state::hardware::is_default;
+use host_state::pci::{PciAddress, PciAssignment, PciDevice, PciFunction};
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What a flavor asks for, by the aliases.
+pub type PciRequests = BTreeMap<String, PciRequest>;
+
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PciRequest {
+    pub count: usize,
+    /// The devices keep the server's data, so no others can stand in for them.
+    pub is_storage: bool,
+}
+
+/// A host's devices, as its agent has last reported them.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct PciInventory {
+    pub host: String,
+    pub devices: Vec<PciDevice>,
+}
+
+impl Row for PciInventory {
+    const PREFIX: &'static str = "compute/pci-inventory/";
+    const SINCE: CloudLevel = CloudLevel::V5;
+
+    fn key(&self) -> String {
+        self.host.clone()
+    }
+}
+
+/// A device that servers may get.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct PciOffer {
+    pub host: String,
+    pub address: PciAddress,
+    pub alias: String,
+    /// As they were when the operator offered it.
+    pub functions: Vec<PciFunction>,
+    /// The operator knows that its drives are not blank.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub allows_data: bool,
+    /// Its drives have the data of a former server. It stays out of use until it is offered anew.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub needs_cleaning: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<PciClaim>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct PciClaim {
+    pub server: String,
+    /// Rises with each claim. A server that needs fewer devices keeps its oldest.
+    pub number: u32,
+}
+
+impl PciOffer {
+    pub fn key_of(host: &str, address: PciAddress) -> String {
+        format!("{host}/{address}")
+    }
+
+    pub fn is_storage(&self) -> bool {
+        self.functions.iter().any(PciFunction::is_storage)
+    }
+}
+
+impl Row for PciOffer {
+    const PREFIX: &'static str = "compute/pci-offer/";
+    const SINCE: CloudLevel = CloudLevel::V5;
+
+    fn key(&self) -> String {
+        PciOffer::key_of(&self.host, self.address)
+    }
+
+    fn index(&self, entries: &mut Entries<PciOffer>) {
+        entries.add(PciOffersBy::Alias(&self.alias));
+        if let Some(claim) = &self.claim {
+            entries.add(PciOffersBy::Server(&claim.server)).rank(claim.number.into());
+        }
+    }
+}
+
+/// The indexes of [`PciOffer`].
+#[derive(Hash)]
+pub enum PciOffersBy<'a> {
+    Alias(&'a str),
+    /// Those that it has claimed, the oldest first.
+    Server(&'a str),
+}
+
+impl IndexKey<PciOffer> for PciOffersBy<'_> {}
+
+impl Size {
+    /// True if its servers keep data on drives of their hosts.
+    pub fn has_pci_storage(&self) -> bool {
+        self.pci.values().any(|request| request.is_storage)
+    }
+
+    fn pci_count(&self, alias: &str) -> usize {
+        self.pci.get(alias).map_or(0, |request| request.count)
+    }
+}
+
+impl Tables {
+    pub fn pci_offers_of(&self, host: &str) -> impl Iterator<Item = &PciOffer> + use<'_> {
+        self.pci_offers.starting(&format!("{host}/"))
+    }
+
+    /// The device of an offer, unless it is gone or another one has taken its place.
+    pub fn pci_device(&self, offer: &PciOffer) -> Option<&PciDevice> {
+        let inventory = self.pci_inventories.get(&offer.host)?;
+        inventory.devices.iter().find(|device| device.has_functions(&offer.functions))
+    }
+
+    /// True if a server can get it now.
+    pub fn is_pci_free(&self, offer: &PciOffer) -> bool {
+        let is_spare =
+            |device: &PciDevice| device.obstacle.is_none() && (offer.allows_data || !device.has_data);
+        offer.claim.is_none() && !offer.needs_cleaning && self.pci_device(offer).is_some_and(is_spare)
+    }
+
+    /// The devices of an alias that a server has on a host, the oldest first.
+    pub fn pci_claims(&self, server: &str, host: &str, alias: &str) -> Vec<&PciOffer> {
+        let claimed = self.pci_offers.by(PciOffersBy::Server(server));
+        claimed.filter(|offer| offer.host == host && offer.alias == alias).collect()
+    }
+
+    /// The devices of an alias that a server can get on a host.
+    pub fn free_pci_offers(&self, host: &str, alias: &str) -> Vec<&PciOffer> {
+        self.pci_offers_of(host).filter(|offer| offer.alias == alias && self.is_pci_free(offer)).collect()
+    }
+
+    /// What a server's guest gets on its host.
+    pub fn pci_assignments(&self, server: &Server) -> Vec<PciAssignment> {
+        let host = server.host.as_deref().unwrap_or_default();
+        let mut assignments = Vec::new();
+        for (alias, request) in &server.size.pci {
+            let claims = self.pci_claims(&server.id, host, alias);
+            for index in 0..request.count {
+                let functions = claims.get(index).map(|offer| offer.functions.clone()).unwrap_or_default();
+                assignments.push(PciAssignment { alias: alias.clone(), functions });
+            }
+        }
+
+        assignments
+    }
+
+    /// Makes the claims of a server follow its record, before that is stored. True if one has changed.
+    pub(super) fn follow_pci_needs(&mut self, server: &Server) -> bool {
+        if self.pci_offers.is_empty() {
+            return false;
+        }
+
+        let has_released = self.release_pci(server);
+        let has_claimed = self.claiming_host(server).is_some_and(|host| self.claim_pci(server, host));
+        has_released || has_claimed
+    }
+
+    /// The host on which a server claims the devices of its present size: a new one, or its own for a new size.
+    /// At other times it claims none, so no blank drive takes the place of one that is missing.
+    fn claiming_host<'s>(&self, server: &'s Server) -> Option<&'s str> {
+        let stored = self.servers.get(&server.id);
+        let is_new = |host: &&String| stored.is_none_or(|stored| stored.hosts().all(|old| old != *host));
+        let is_resized = stored.is_some_and(|stored| stored.size.pci != server.size.pci);
+
+        let host = server.hosts().find(is_new).or(server.host.as_ref().filter(|_| is_resized));
+        host.filter(|_| !server.is_going()).map(String::as_str)
+    }
+
+    fn lacking_pci(&self, server: &Server, host: &str, alias: &str) -> usize {
+        server.size.pci_count(alias).saturating_sub(self.pci_claims(&server.id, host, alias).len())
+    }
+
+    fn put_pci_claim(&mut self, offer: PciOffer, server: String) {
+        let claim = PciClaim { server, number: self.number("pci-claim") };
+        self.pci_offers.put(PciOffer { claim: Some(claim), ..offer });
+    }
+
+    fn claim_pci(&mut self, server: &Server, host: &str) -> bool {
+        let mut wanted = Vec::new();
+        for alias in server.size.pci.keys() {
+            let lacking = self.lacking_pci(server, host, alias);
+            wanted.extend(self.free_pci_offers(host, alias).into_iter().take(lacking).cloned());
+        }
+
+        let has_claimed = !wanted.is_empty();
+        wanted.into_iter().for_each(|offer| self.put_pci_claim(offer, server.id.clone()));
+        has_claimed
+    }
+
+    /// Stores a free offer. A server whose device was withdrawn as missing gets it before all others.
+    pub fn add_pci_offer(&mut self, offer: PciOffer) {
+        let lacks = |server: &&Server| {
+            server.next_host.is_none() && self.lacking_pci(server, &offer.host, &offer.alias) > 0
+        };
+        let waiting = self.servers.by(ServersBy::Host(&offer.host)).find(lacks).map(Owned::for_cloud);
+        let Some(mut server) = waiting else { return self.pci_offers.put(offer) };
+        self.put_pci_claim(offer, server.id.clone());
+
+        // The host defines its domain anew. Until it has the first desired state, it knows of no server.
+        server.desired.number += u64::from(server.desired.number > 0);
+        self.save(server);
+    }
+
+    /// Until a resize is confirmed, the server keeps the devices of both sizes.
+    fn release_pci(&mut self, server: &Server) -> bool {
+        let mut seen = BTreeMap::<(&str, &str), usize>::new();
+        let mut surplus = Vec::new();
+        for offer in self.pci_offers.by(PciOffersBy::Server(&server.id)) {
+            let count = seen.entry((&offer.host, &offer.alias)).or_default();
+            *count += 1;
+
+            let is_on_host = server.ended.is_none() && server.hosts().any(|host| *host == offer.host);
+            let mut sizes = server.old_size.iter().chain([&server.size]);
+            if !is_on_host || sizes.all(|size| size.pci_count(&offer.alias) < *count) {
+                surplus.push(offer.clone());
+            }
+        }
+
+        for offer in &surplus {
+            self.pci_offers.put(PciOffer {
+                claim: None,
+                needs_cleaning: offer.is_storage(),
+                ..offer.clone()
+            });
+        }
+        !surplus.is_empty()
+    }
+}
