@@ -23,7 +23,7 @@ def report(devices):
     [service] = admin.ok("GET", "/compute/v2.1/os-services")["services"]
     [secret] = [file.read_text().strip() for file in FOLDER.glob("agent*/**/secret")]
     path = f"/compute/agents/{service['host']}/told"
-    status, said = admin.ask("POST", path, {"pci_devices": devices}, {"x-auth-token": secret})
+    status, said = admin.ask("POST", path, {"pci_devices": devices}, {"x-auth-token": secret, "x-loligo-format-level": "5"})
     assert status == 204, said
 
 

@@ -103,9 +103,9 @@ pub struct Local {
     /// As [`DesiredHostState::reports_load`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub reports_load: bool,
-    /// As [`DesiredHostState::reports_pci`].
-    #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
-    pub reports_pci: bool,
+    /// As [`DesiredHostState::pci_claims`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pci_claims: Option<Vec<crate::pci::PciAssignment>>,
     /// As [`DesiredHostState::is_only_host`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub is_only_host: bool,
@@ -173,7 +173,7 @@ impl Update {
             reports_crashes: local.reports_crashes,
             reports_uefi: local.reports_uefi,
             reports_load: local.reports_load,
-            reports_pci: local.reports_pci,
+            pci_claims: local.pci_claims.clone(),
             is_only_host: local.is_only_host,
             router_withdrawals: local.router_withdrawals.clone(),
         })
@@ -223,7 +223,7 @@ mod tests {
                 reports_crashes: false,
                 reports_uefi: false,
                 reports_load: false,
-                reports_pci: false,
+                pci_claims: None,
                 is_only_host: false,
                 router_withdrawals: BTreeSet::new(),
             }),

@@ -11,6 +11,7 @@ use cloud_state::feed::{Topic, digest};
 use cloud_state::members::owner_object;
 use cloud_state::storage::{HOST_USER, Location};
 use cloud_state::{Ctx, Halt, Reply, State};
+use host_state::pci::PciAssignment;
 use host_state::record::RadosObject;
 use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
 use host_state::{DesiredHostState, Guest, Power, Storage};
@@ -114,6 +115,13 @@ fn consoles(state: &State, host: &str) -> Vec<host_state::ConsoleAccess> {
     state.compute.consoles.by(ConsolesBy::Host(host)).map(console).collect()
 }
 
+fn pci_claims(state: &State, host: &str) -> Option<Vec<PciAssignment>> {
+    let claimed = state.compute.pci_offers_of(host).filter(|offer| offer.claim.is_some());
+    let assignments =
+        claimed.map(|offer| PciAssignment { alias: offer.alias.clone(), functions: offer.functions.clone() });
+    (state.level() >= CloudLevel::V5).then(|| assignments.collect())
+}
+
 fn local(state: &State, host: &str, has: Has<'_>) -> Local {
     Local {
         servers: servers(state, host).map(|s| Part::new(digest(&s), has, || s)).collect(),
@@ -123,7 +131,7 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
         reports_crashes: state.level() >= CloudLevel::V5,
         reports_uefi: state.level() >= CloudLevel::V5,
         reports_load: state.level() >= CloudLevel::V5,
-        reports_pci: state.level() >= CloudLevel::V5,
+        pci_claims: pci_claims(state, host),
         is_only_host: has_one_host(state),
         router_withdrawals: cloud_network::router_withdrawals(state, host),
     }
@@ -201,7 +209,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
         reports_crashes: state.level() >= CloudLevel::V5,
         reports_uefi: state.level() >= CloudLevel::V5,
         reports_load: state.level() >= CloudLevel::V5,
-        reports_pci: state.level() >= CloudLevel::V5,
+        pci_claims: pci_claims(state, &host.name),
         is_only_host: has_one_host(state),
         router_withdrawals: cloud_network::router_withdrawals(state, &host.name),
     })

@@ -156,15 +156,16 @@ impl Tables {
         assignments
     }
 
-    /// Makes the claims of a server follow its record, before that is stored. True if one has changed.
-    pub(super) fn follow_pci_needs(&mut self, server: &Server) -> bool {
+    /// Makes the claims of a server follow its record, before that is stored.
+    pub(super) fn follow_pci_needs(&mut self, server: &Server) {
         if self.pci_offers.is_empty() {
-            return false;
+            return;
         }
 
-        let has_released = self.release_pci(server);
-        let has_claimed = self.claiming_host(server).is_some_and(|host| self.claim_pci(server, host));
-        has_released || has_claimed
+        self.release_pci(server);
+        if let Some(host) = self.claiming_host(server) {
+            self.claim_pci(server, host);
+        }
     }
 
     /// The host on which a server claims the devices of its present size: a new one, or its own for a new size.
@@ -184,19 +185,18 @@ impl Tables {
 
     fn put_pci_claim(&mut self, offer: PciOffer, server: String) {
         let claim = PciClaim { server, number: self.number("pci-claim") };
+        self.touch(&offer.host);
         self.pci_offers.put(PciOffer { claim: Some(claim), ..offer });
     }
 
-    fn claim_pci(&mut self, server: &Server, host: &str) -> bool {
+    fn claim_pci(&mut self, server: &Server, host: &str) {
         let mut wanted = Vec::new();
         for alias in server.size.pci.keys() {
             let lacking = self.lacking_pci(server, host, alias);
             wanted.extend(self.free_pci_offers(host, alias).into_iter().take(lacking).cloned());
         }
 
-        let has_claimed = !wanted.is_empty();
         wanted.into_iter().for_each(|offer| self.put_pci_claim(offer, server.id.clone()));
-        has_claimed
     }
 
     /// Stores a free offer. A server whose device was withdrawn as missing gets it before all others.
@@ -214,7 +214,7 @@ impl Tables {
     }
 
     /// Until a resize is confirmed, the server keeps the devices of both sizes.
-    fn release_pci(&mut self, server: &Server) -> bool {
+    fn release_pci(&mut self, server: &Server) {
         let mut seen = BTreeMap::<(&str, &str), usize>::new();
         let mut surplus = Vec::new();
         for offer in self.pci_offers.by(PciOffersBy::Server(&server.id)) {
@@ -228,13 +228,9 @@ impl Tables {
             }
         }
 
-        for offer in &surplus {
-            self.pci_offers.put(PciOffer {
-                claim: None,
-                needs_cleaning: offer.is_storage(),
-                ..offer.clone()
-            });
+        for offer in surplus {
+            self.touch(&offer.host);
+            self.pci_offers.put(PciOffer { claim: None, needs_cleaning: offer.is_storage(), ..offer });
         }
-        !surplus.is_empty()
     }
 }

@@ -98,9 +98,7 @@ impl Tables {
 
     /// Stores a server, and lets its hosts know if it is their business.
     pub fn save(&mut self, server: Server) {
-        if self.follow_pci_needs(&server) {
-            server.hosts().for_each(|host| self.touch(host));
-        }
+        self.follow_pci_needs(&server);
 
         let old = self.servers.get(&server.id);
         if old == Some(&server) {

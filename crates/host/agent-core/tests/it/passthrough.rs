@@ -296,8 +296,15 @@ fn after_a_hosts_failure_a_card_is_replaced_and_a_drive_is_waited_for() {
     assert_eq!(host_of(&mut w, &with_drive), "node-0");
 
     mend(&mut w, 0);
-    wait(&mut w, 120);
-    assert!(runs_on(&with_drive, 0)(&mut w), "{:?}", copies(&w, &with_drive));
+    wait(&mut w, 60);
+    assert_eq!(copies(&w, &with_drive), []);
+    assert_eq!(
+        w.hosts[0].desired.pci_claims.as_ref().unwrap().len(),
+        1,
+        "the fenced host must not take the drive"
+    );
+
+    until(&mut w, runs_on(&with_drive, 0));
     assert_eq!(functions(&w, 0, &with_drive), ["02:00.0"]);
     assert_eq!(statuses(&mut w, 0), "free in_use free");
 }
@@ -307,7 +314,7 @@ fn passthrough_waits_for_the_end_of_the_upgrade() {
     let mut w = World::new(10, 1, FaultProfile::GOOD);
     w.go_back_to_level_1();
     w.run(50);
-    assert!(!w.hosts[0].desired.reports_pci);
+    assert_eq!(w.hosts[0].desired.pci_claims, None);
 
     report(&mut w, 0, &[gpu(1)]);
     assert!(w.state().unwrap().compute.pci_inventories.is_empty());
@@ -320,6 +327,9 @@ fn check_devices(w: &World) {
         let mut given = BTreeSet::new();
         for server in &host.desired.servers {
             for device in &server.hardware.pci_devices {
+                let is_kept = host.desired.pci_claims.iter().flatten().any(|claim| claim == device);
+                assert!(is_kept || device.functions.is_empty(), "{} takes a server's device", host.name);
+
                 let is_off = matches!(server.power, Power::Off | Power::Gone);
                 assert!(is_off || !device.functions.is_empty(), "{} lacks its {}", server.id, device.alias);
 
@@ -348,7 +358,9 @@ fn random_step(w: &mut World, servers: &mut Vec<String>, flavors: &[String]) {
     let action = match choice {
         2 => return drop(w.api_request(Delete, &format!("{SERVERS}/{id}"), Value::Null)),
         3 => {
-            return [2, 3].into_iter().for_each(|bus| drop(try_offer(w, host, bus, json!({"alias": "nvme"}))));
+            return [2, 3]
+                .into_iter()
+                .for_each(|bus| drop(try_offer(w, host, bus, json!({"alias": "nvme"}))));
         }
         4 => return w.hosts[host].cut_until = w.now + w.rng.up_to(std::time::Duration::from_secs(90)),
         5 => return w.kill_cloud(),

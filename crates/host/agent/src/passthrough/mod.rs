@@ -27,12 +27,11 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(20);
 /// The drives of a device that has come back appear a moment later.
 const SCAN_DELAY: Duration = Duration::from_secs(2);
 
-/// The devices of each server that has some.
-type Assignments = BTreeMap<Uuid, Vec<PciAssignment>>;
-
 enum Request {
-    Keep(Assignments),
-    Prepare(Ticket, Uuid),
+    /// All devices that servers have claimed.
+    Keep(Vec<PciAssignment>),
+    /// Those of a server that is about to start.
+    Prepare(Ticket, Uuid, Vec<PciAssignment>),
 }
 
 #[derive(Debug)]
@@ -45,8 +44,10 @@ pub enum PciEvent {
 
 /// The agent's end of the thread.
 pub struct Passthrough {
-    /// `None` until the cloud has wanted the first report.
-    assignments: Option<Assignments>,
+    /// As [`DesiredHostState::pci_claims`].
+    claims: Option<Vec<PciAssignment>>,
+    /// The devices of each server that has some.
+    assignments: BTreeMap<Uuid, Vec<PciAssignment>>,
     requests: Sender<Request>,
     events: UnboundedReceiver<PciEvent>,
 }
@@ -59,7 +60,7 @@ impl Passthrough {
         let worker = Worker {
             vfio: Vfio::new(root.clone(), folder.pci_functions()),
             root,
-            assignments: Assignments::new(),
+            claims: Vec::new(),
             reported: None,
             events: event_sender,
         };
@@ -67,25 +68,28 @@ impl Passthrough {
         std::thread::Builder::new()
             .name("passthrough".into())
             .spawn(move || worker.run(&request_receiver))?;
-        Ok(Passthrough { assignments: None, requests, events })
+        Ok(Passthrough { claims: None, assignments: BTreeMap::new(), requests, events })
     }
 
     pub fn set_desired(&mut self, desired: &DesiredHostState) {
         let servers = desired.servers.iter().filter(|server| !server.hardware.pci_devices.is_empty());
-        let assignments: Assignments = servers
+        self.assignments = servers
             .filter_map(|server| Some((server.id.parse().ok()?, server.hardware.pci_devices.clone())))
             .collect();
 
-        if desired.reports_pci && self.assignments.as_ref() != Some(&assignments) {
-            self.assignments = Some(assignments.clone());
-            drop(self.requests.send(Request::Keep(assignments)));
+        if let Some(claims) = desired.pci_claims.as_ref().filter(|_| desired.pci_claims != self.claims) {
+            self.claims = Some(claims.clone());
+            drop(self.requests.send(Request::Keep(claims.clone())));
         }
     }
 
     /// True if a server's start must wait for [`PciEvent::Prepared`].
     pub fn delays_start(&self, ticket: Ticket, server: Uuid) -> bool {
-        let has_devices = self.assignments.as_ref().is_some_and(|all| all.contains_key(&server));
-        has_devices && self.requests.send(Request::Prepare(ticket, server)).is_ok()
+        let Some(devices) = self.assignments.get(&server) else { return false };
+        self.requests
+            .send(Request::Prepare(ticket, server, devices.clone()))
+            .expect("the thread outlives us");
+        true
     }
 
     pub async fn next(&mut self) -> Option<PciEvent> {
@@ -96,7 +100,7 @@ impl Passthrough {
 struct Worker {
     root: Root,
     vfio: Vfio,
-    assignments: Assignments,
+    claims: Vec<PciAssignment>,
     reported: Option<Vec<PciDevice>>,
     events: UnboundedSender<PciEvent>,
 }
@@ -107,16 +111,17 @@ impl Worker {
         let mut request = requests.recv().map_err(|_| RecvTimeoutError::Disconnected);
         loop {
             match request {
-                Ok(Request::Keep(assignments)) => self.keep(assignments),
-                Ok(Request::Prepare(ticket, server)) => {
-                    let result = self.take(server).map_err(|e| format!("{e:#}"));
+                Ok(Request::Keep(claims)) => self.keep(claims),
+                Ok(Request::Prepare(ticket, server, devices)) => {
+                    let result = devices.iter().try_for_each(|device| self.vfio.take(device));
+                    let result = result.map_err(|e| format!("{e:#}"));
                     drop(self.events.send(PciEvent::Prepared(ticket, server, result)));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
 
-            let kept = self.assignments.values().flatten().flat_map(|assignment| &assignment.functions);
+            let kept = self.claims.iter().flat_map(|claim| &claim.functions);
             let has_released = self.vfio.release_all_but(&kept.map(|function| function.address).collect());
             if !has_released {
                 self.report();
@@ -127,18 +132,13 @@ impl Worker {
 
     /// A stopped server keeps its devices from the host, too. Otherwise the host would activate the volumes and
     /// arrays that the guest has made on its drives.
-    fn keep(&mut self, assignments: Assignments) {
-        self.assignments = assignments;
-        for server in Vec::from_iter(self.assignments.keys().copied()) {
-            if let Err(e) = self.take(server) {
-                tracing::warn!("server {server} cannot start: {e:#}");
+    fn keep(&mut self, claims: Vec<PciAssignment>) {
+        for claim in &claims {
+            if let Err(e) = self.vfio.take(claim) {
+                tracing::warn!("a server cannot get its device: {e:#}");
             }
         }
-    }
-
-    fn take(&mut self, server: Uuid) -> anyhow::Result<()> {
-        let assignments = self.assignments.get(&server).into_iter().flatten();
-        assignments.into_iter().try_for_each(|assignment| self.vfio.take(assignment))
+        self.claims = claims;
     }
 
     fn report(&mut self) {
