@@ -23,18 +23,19 @@ fn status(device: &PciDevice) -> Cell {
 }
 
 /// Who has the device, or what stands in the way.
-async fn user(session: &Session, device: &PciDevice) -> Cell {
+async fn user(session: &Session, device: &PciDevice) -> Option<Cell> {
     if let Some(id) = &device.server {
         let server = session.api.show::<Server>(&id.as_str().into()).await;
-        return server.map_or(Cell::code(id), |server| server_link(id, &server.name));
+        return Some(server.map_or(Cell::code(id), |server| server_link(id, &server.name)));
     }
 
-    match &device.obstacle {
-        Some(why) => Cell::text(why),
-        None if device.status == "needs_cleaning" => Cell::text("erase it on its host, and offer it again"),
-        None if device.has_data => Cell::text("not blank"),
-        None => Cell::text(""),
-    }
+    let remark = match &device.obstacle {
+        Some(why) => why.as_str(),
+        None if device.status == "needs_cleaning" => "erase it on its host, and offer it again",
+        None if device.has_data => "not blank",
+        None => return None,
+    };
+    Some(Cell::text(remark))
 }
 
 fn functions(device: &PciDevice) -> Vec<Cell> {
@@ -46,25 +47,21 @@ fn functions(device: &PciDevice) -> Vec<Cell> {
 }
 
 async fn list(session: &Session, visit: &Visit) -> Outcome {
-    const COLUMNS: [Column; 6] = [
+    const COLUMNS: [Column; 4] = [
         Column("Device", "name"),
         Column("Host", "host"),
-        Column("Functions", ""),
-        Column("State", "state"),
         Column("Alias", "alias"),
-        Column("Use", ""),
+        Column("State", "state"),
     ];
 
     let mut rows = Vec::new();
     for device in session.api.pci_devices().await?.devices {
         let url = below(&below(URL, &device.host), &device.address);
         let cells = [
-            Cell::text(&device.name),
+            Cell::list([Cell::text(&device.name)].into_iter().chain(functions(&device))),
             host_link(Some(&device.host)),
-            Cell::list(functions(&device)),
-            status(&device),
             Cell::text(device.alias.as_deref().unwrap_or_default()),
-            user(session, &device).await,
+            Cell::list([status(&device)].into_iter().chain(user(session, &device).await)),
         ];
 
         let mut row = Row::new("", cells);
