@@ -101,7 +101,8 @@ def it_returns_to_the_host(site: Site, machine: Machine, guest: Guest) -> None:
 
     machine(f"blkdiscard -f {node}")
     until("the drive is blank", lambda: not site.drive(SPARE_DRIVE).get("has_data") or time.sleep(2), 300)
-    site.offer(drive, "", "and free")
+    site.offer(drive, "", "A former server", code=1)
+    site.offer(drive, "--cleaned", "and free")
 
 
 def an_osd_keeps_its_drive(site: Site, machine: Machine) -> None:

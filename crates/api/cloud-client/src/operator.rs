@@ -4,8 +4,8 @@ use crate::call::{Prepared, escape};
 use crate::{Api, Call, Error, LocalFuture};
 use bytes::Bytes;
 use cloud_api::compute::operator::{
-    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, PciDevices, Requester,
-    Restore, SwapStagingImages, Usage,
+    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, OfferPciDevice, PciDevices,
+    Requester, Restore, SwapStagingImages, Usage,
 };
 use cloud_api::compute::servers::Server;
 use cloud_api::volume::volumes::Volume;
@@ -82,8 +82,11 @@ impl Api {
     }
 
     /// Lets servers get a device.
-    pub fn offer_pci_device(&self, host: &str, address: &str, alias: &str, with_data: bool) -> Call<'_, ()> {
-        let body = json!({"alias": alias, "with_data": with_data});
+    pub fn offer_pci_device(&self, host: &str, address: &str, terms: &OfferPciDevice) -> Call<'_, ()> {
+        let mut body = json!({"alias": terms.alias, "with_data": terms.with_data, "cleaned": terms.cleaned});
+        if let Some(server) = &terms.server {
+            body["server"] = server.as_str().into();
+        }
         self.prepare(Method::Put, &pci_offer_path(host, address)).body(body).returning_nothing()
     }
 

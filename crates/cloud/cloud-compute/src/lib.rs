@@ -46,7 +46,7 @@ pub use migration::drain::{DrainProgress, DrainReport, drain, enable, is_back_fr
 pub use operator::images;
 pub use operator::level::finalize;
 pub use operator::metrics::GAUGES;
-pub use pci::offers::{PciCommand, PciListing, PciStatus};
+pub use pci::offers::{PciCommand, PciListing, PciStatus, PciTerms};
 pub use resources::public_keys;
 pub use servers::adopt;
 pub use snapshots::snapshot_steps::follow_guests;

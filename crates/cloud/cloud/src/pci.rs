@@ -3,7 +3,7 @@
 use crate::admin::{Operation, call};
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use cloud_core::compute::{HostSettings, HostsReport, PciCommand, PciListing, PciStatus};
+use cloud_core::compute::{HostSettings, HostsReport, PciCommand, PciListing, PciStatus, PciTerms};
 use cmdline::Output;
 use host_state::pci::PciAddress;
 use runtime::say;
@@ -23,6 +23,12 @@ pub enum PciCli {
         /// Also if its drives are not blank. A server can then read and overwrite their data
         #[arg(long)]
         with_data: bool,
+        /// You have erased its drives after their last server
+        #[arg(long)]
+        cleaned: bool,
+        /// Give it to the server with this id, in place of a device that was withdrawn as missing
+        #[arg(long, value_name = "ID")]
+        server: Option<String>,
     },
     /// Let no server get a device any more
     Withdraw(Place),
@@ -47,7 +53,9 @@ fn status_text(listing: &PciListing) -> String {
         PciStatus::NotOffered => "not offered".to_owned(),
         PciStatus::Free => format!("offered as {alias}, and free"),
         PciStatus::InUse => format!("offered as {alias}, and in use by server {server}"),
-        PciStatus::NeedsCleaning => format!("offered as {alias}, but has data: erase it, and offer it again"),
+        PciStatus::NeedsCleaning => {
+            format!("offered as {alias}, but has data: erase it, and offer it again with --cleaned")
+        }
         PciStatus::Unavailable => {
             format!("the host needs it: {}", listing.device.obstacle.as_deref().unwrap_or_default())
         }
@@ -73,8 +81,9 @@ impl PciCli {
     pub fn run(self, dir: &Path) -> anyhow::Result<()> {
         let (command, output) = match self {
             PciCli::List(output) => (PciCommand::List, output),
-            PciCli::Offer { place: Place { host, address, output }, alias, with_data } => {
-                (PciCommand::Offer { host, address, alias, allows_data: with_data }, output)
+            PciCli::Offer { place: Place { host, address, output }, alias, with_data, cleaned, server } => {
+                let terms = PciTerms { alias, allows_data: with_data, is_cleaned: cleaned, server };
+                (PciCommand::Offer { host, address, terms }, output)
             }
             PciCli::Withdraw(Place { host, address, output }) => {
                 (PciCommand::Withdraw { host, address }, output)

@@ -75,19 +75,17 @@ pub struct PciFunction {
 }
 
 impl PciFunction {
+    /// True if drives can be behind it. That includes USB and Fibre Channel.
     pub fn is_storage(&self) -> bool {
-        self.class >> 8 == 0x01
+        self.class >> 8 == 0x01 || matches!(self.class, 0x0c03 | 0x0c04)
     }
 
     pub fn is_display(&self) -> bool {
         self.class >> 8 == 0x03
     }
 
-    fn is_same(&self, other: &PciFunction) -> bool {
-        let place_and_model =
-            |function: &PciFunction| (function.address, function.vendor_id, function.product_id);
-        let serials = self.serial.as_ref().zip(other.serial.as_ref());
-        place_and_model(self) == place_and_model(other) && serials.is_none_or(|(one, other)| one == other)
+    fn model(&self) -> (u16, u16) {
+        (self.vendor_id, self.product_id)
     }
 }
 
@@ -111,8 +109,20 @@ pub struct PciDevice {
 impl PciDevice {
     /// True if it is still the device that had these functions. Addresses shift when cards come or go.
     pub fn has_functions(&self, functions: &[PciFunction]) -> bool {
+        self.matches(functions, |own, known| {
+            own.address == known.address && (own.serial.is_none() || own.serial == known.serial)
+        })
+    }
+
+    /// True if its serial numbers prove that it is the device with these functions, at whatever address.
+    pub fn has_serials(&self, functions: &[PciFunction]) -> bool {
+        self.matches(functions, |own, known| own.serial.is_some() && own.serial == known.serial)
+    }
+
+    fn matches(&self, functions: &[PciFunction], is_same: fn(&PciFunction, &PciFunction) -> bool) -> bool {
+        let mut pairs = self.functions.iter().zip(functions);
         self.functions.len() == functions.len()
-            && self.functions.iter().zip(functions).all(|(own, other)| own.is_same(other))
+            && pairs.all(|(own, known)| own.model() == known.model() && is_same(own, known))
     }
 }
 

@@ -35,6 +35,10 @@ request! {
         alias: Text<1, 255>,
         /// Also if its drives are not blank.
         with_data: Defaulted<Flag>,
+        /// Its drives were erased after their last server.
+        cleaned: Defaulted<Flag>,
+        /// The id of a server that gets it in place of a missing device.
+        server: Option<Text<1, 255>>,
     }
     /// `POST /tls/cas`.
     pub struct ReplaceCas: Closed {

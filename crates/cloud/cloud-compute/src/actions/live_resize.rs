@@ -57,7 +57,11 @@ fn has_room(state: &State, server: &Server, new: &Size) -> bool {
 
     let host =
         select_host(&state.compute, &difference, 0).ok().and_then(|name| state.compute.hosts.get(&name));
-    host.is_some_and(|host| new.ram_mib <= scheduler::memory_mib(host))
+    host.is_some_and(|host| {
+        let others =
+            if new.pci.is_empty() { 0 } else { state.compute.pinned_mib(&host.name, Some(&server.id)) };
+        others + new.ram_mib <= scheduler::memory_mib(host)
+    })
 }
 
 /// Begins the resize, or refuses it. It never falls back to a reboot.

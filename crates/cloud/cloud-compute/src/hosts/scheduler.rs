@@ -157,6 +157,12 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
             .push((format!("with {} free PCI device(s) of the alias {alias}", request.count), Box::new(has)));
     }
 
+    if !spec.pci.is_empty() {
+        let has =
+            |h: &Host| all.pinned_mib(&h.name, spec.pci_owner.as_deref()) + spec.ram_mib <= memory_mib(h);
+        filters.push(("with the real memory that a PCI device needs".into(), Box::new(has)));
+    }
+
     if let Some((policy, most, hosts)) = &spec.group {
         let count = |h: &Host| spec.members_on(&h.name);
         let fits: Option<Fits<'a>> = match policy.as_str() {

@@ -135,7 +135,7 @@ pub fn explain_wait(state: &mut State, source: &str, why: &str, now: Timestamp) 
 /// True if a server is to restart on another host when `source` is fenced.
 pub fn restarts_by_itself(s: &Server, source: &str) -> bool {
     // Elsewhere it would come up with blank drives.
-    let is_exempt = !RestartPolicy::of(&s.metadata).is_enabled || s.size.has_pci_storage();
+    let is_exempt = !RestartPolicy::of(&s.metadata).is_enabled || s.has_pci_storage();
 
     // A live migration's other host may have the guest.
     let is_migrating = s.step() == Some(&Step::Migration);

@@ -1,6 +1,6 @@
 //! The routes by which administrators see and offer PCI devices. Nova has none: it takes files on each host.
 
-use super::offers::{self, PciCommand, PciListing};
+use super::offers::{self, PciCommand, PciListing, PciTerms};
 use cloud_api::compute::operator::{OfferPciDevice, PciDevice, PciDevices, PciFunction};
 use cloud_api::{NoContent, Success};
 use cloud_state::{Ctx, Halt, State};
@@ -42,7 +42,9 @@ pub fn list(_: &Ctx<'_>, state: &State) -> Result<Success<PciDevices>, Halt> {
 /// `PUT /hosts/{host}/pci-offers/{address}`.
 pub fn offer(ctx: &Ctx<'_>, state: &mut State, body: OfferPciDevice) -> Result<NoContent, Halt> {
     let (host, address) = place(ctx)?;
-    PciCommand::Offer { host, address, alias: body.alias, allows_data: body.with_data }.apply(state)?;
+    let OfferPciDevice { alias, with_data, cleaned, server } = body;
+    let terms = PciTerms { alias, allows_data: with_data, is_cleaned: cleaned, server };
+    PciCommand::Offer { host, address, terms }.apply(state)?;
     Ok(NoContent::EMPTY)
 }
 

@@ -23,7 +23,7 @@ pub fn check_suspension(server: &Server) -> Result<(), Fault> {
 
 /// Refuses to take a server away from the drives that have its data.
 pub fn check_leaving(server: &Server) -> Result<(), String> {
-    if !server.size.has_pci_storage() {
+    if !server.has_pci_storage() {
         return Ok(());
     }
 

@@ -4,9 +4,9 @@
 //! drive that somebody has just put in for an OSD.
 
 use super::requests::{self, FEATURE};
-use cloud_state::State;
-use cloud_state::compute::{PciInventory, PciOffer, PciOffersBy, Tables};
+use cloud_state::compute::{PciInventory, PciOffer, PciOffersBy, Server, ServersBy, Tables};
 use cloud_state::table::Row;
+use cloud_state::{Owned, State};
 use host_state::pci::{PciAddress, PciDevice, PciFunction};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -21,13 +21,24 @@ pub enum PciCommand {
     Offer {
         host: String,
         address: PciAddress,
-        alias: String,
-        allows_data: bool,
+        terms: PciTerms,
     },
     Withdraw {
         host: String,
         address: PciAddress,
     },
+}
+
+/// How a device is offered.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct PciTerms {
+    pub alias: String,
+    /// As [`PciOffer::allows_data`].
+    pub allows_data: bool,
+    /// The next server may get what a former one has left on the drives.
+    pub is_cleaned: bool,
+    /// This server gets it, in place of a device that was withdrawn as missing.
+    pub server: Option<String>,
 }
 
 types::string_enum! {
@@ -63,8 +74,8 @@ impl PciCommand {
     pub fn apply(self, state: &mut State) -> Result<Vec<PciListing>, Fault> {
         let (host, address) = match self {
             PciCommand::List => return list(state),
-            PciCommand::Offer { host, address, alias, allows_data } => {
-                offer(state, &host, address, alias, allows_data)?;
+            PciCommand::Offer { host, address, terms } => {
+                offer(state, &host, address, terms)?;
                 (host, address)
             }
             PciCommand::Withdraw { host, address } => {
@@ -89,8 +100,58 @@ fn devices<'a>(all: &'a Tables, host: &str) -> &'a [PciDevice] {
 
 /// Takes the devices that a host's agent reports.
 pub fn handle_report(state: &mut State, host: &str, reported: &[PciDevice]) {
-    if state.level() >= PciInventory::SINCE && devices(&state.compute, host) != reported {
-        state.compute.pci_inventories.put(PciInventory { host: host.to_owned(), devices: reported.to_vec() });
+    if state.level() < PciInventory::SINCE || devices(&state.compute, host) == reported {
+        return;
+    }
+
+    state.compute.pci_inventories.put(PciInventory { host: host.to_owned(), devices: reported.to_vec() });
+    follow_drives(&mut state.compute, host, reported);
+}
+
+/// Moves the offers of drives whose addresses have shifted, with their claims.
+fn follow_drives(all: &mut Tables, host: &str, reported: &[PciDevice]) {
+    let moved = |offer: &PciOffer| {
+        // Cheap drives can share a serial number.
+        let is_unique = all.pci_offers_of(host).filter(|other| has_same_serials(other, offer)).count() == 1;
+        let found: Vec<_> = reported.iter().filter(|device| device.has_serials(&offer.functions)).collect();
+        let ([device], true) = (&found[..], is_unique) else { return None };
+        Some((
+            offer.key(),
+            PciOffer { address: device.address, functions: device.functions.clone(), ..offer.clone() },
+        ))
+    };
+    let mut moves: Vec<_> =
+        all.pci_offers_of(host).filter(|offer| all.pci_device(offer).is_none()).filter_map(moved).collect();
+
+    // The offer of a device that is really gone keeps its address until it is withdrawn.
+    let is_blocked = |moves: &[(String, PciOffer)], new: &PciOffer| {
+        all.pci_offers.get(&new.key()).is_some() && moves.iter().all(|(old_key, _)| *old_key != new.key())
+    };
+    while let Some(index) = moves.iter().position(|(_, new)| is_blocked(&moves, new)) {
+        moves.remove(index);
+    }
+
+    for (old_key, _) in &moves {
+        all.pci_offers.remove(old_key);
+    }
+    moves.into_iter().for_each(|(_, offer)| put(all, offer));
+}
+
+fn has_same_serials(one: &PciOffer, other: &PciOffer) -> bool {
+    one.functions.iter().map(|f| &f.serial).eq(other.functions.iter().map(|f| &f.serial))
+}
+
+/// Stores an offer. If a server has it, its host defines the server's domain anew.
+fn put(all: &mut Tables, offer: PciOffer) {
+    let claimant =
+        offer.claim.as_ref().and_then(|claim| all.servers.get(&claim.server)).map(Owned::for_cloud);
+    all.touch(&offer.host);
+    all.pci_offers.put(offer);
+
+    // With the number 0, its host does not know of it yet.
+    if let Some(mut server) = claimant.filter(|server| server.desired.number > 0) {
+        server.desired.number += 1;
+        all.save(server);
     }
 }
 
@@ -192,13 +253,31 @@ fn check_others(all: &Tables, new: &PciOffer) -> Result<(), Fault> {
     Ok(())
 }
 
-fn offer(
-    state: &mut State,
-    host: &str,
-    address: PciAddress,
-    alias: String,
-    allows_data: bool,
-) -> Result<(), Fault> {
+/// The server that gets a new offer at once, because it lacks such a device. Only the operator knows whose a
+/// drive is.
+fn recipient(all: &Tables, offer: &PciOffer, named: Option<&str>) -> Result<Option<String>, Fault> {
+    let PciOffer { host, alias, .. } = offer;
+    let lacks =
+        |server: &&Server| server.host.as_ref() == Some(host) && all.lacking_pci(server, host, alias) > 0;
+    let mut lacking = all.servers.by(ServersBy::Host(host)).filter(lacks).map(|server| server.id.clone());
+
+    match named {
+        Some(id) if lacking.any(|own| own == id) => Ok(Some(id.to_owned())),
+        Some(id) => {
+            Err(Fault::conflict(format!("No server with the id {id} on {host} lacks a device {alias}.")))
+        }
+        None if !offer.is_storage() => Ok(lacking.next()),
+        None => match lacking.next().filter(|_| offer.allows_data) {
+            Some(id) => Err(Fault::conflict(format!(
+                "Server {id} lacks a drive {alias}, and this one has data. Name the server that gets it."
+            ))),
+            None => Ok(None),
+        },
+    }
+}
+
+fn offer(state: &mut State, host: &str, address: PciAddress, terms: PciTerms) -> Result<(), Fault> {
+    let PciTerms { alias, allows_data, is_cleaned, server } = terms;
     state.check_level(CloudLevel::V5, FEATURE)?;
     if !requests::is_alias(&alias) {
         return Err(Fault::bad_request(
@@ -211,6 +290,13 @@ fn offer(
     let old = all.pci_offers.get(&PciOffer::key_of(host, address));
     if old.is_some_and(|old| old.claim.is_some() && old.alias == alias && all.pci_device(old).is_some()) {
         return Ok(());
+    }
+
+    if !is_cleaned && old.is_some_and(|old| old.needs_cleaning && all.pci_device(old).is_some()) {
+        return Err(Fault::conflict(format!(
+            "A former server has used the drives of the device {address} of {host}. Erase them, and offer it as \
+             cleaned."
+        )));
     }
 
     let new = PciOffer {
@@ -233,7 +319,8 @@ fn offer(
         )));
     }
 
-    all.add_pci_offer(new);
+    let claim = recipient(all, &new, server.as_deref())?.map(|server| all.new_pci_claim(&server));
+    put(all, PciOffer { claim, ..new });
     Ok(())
 }
 
@@ -254,5 +341,9 @@ fn withdraw(state: &mut State, host: &str, address: PciAddress) -> Result<(), Fa
 
     all.pci_offers.remove(&offer.key());
     all.touch(host);
+
+    // Another drive may have waited for this address.
+    let reported = devices(all, host).to_vec();
+    follow_drives(all, host, &reported);
     Ok(())
 }

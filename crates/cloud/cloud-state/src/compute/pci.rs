@@ -4,15 +4,14 @@
 //! follow from a server's hosts and sizes, whenever [`Tables::save`] stores it.
 
 use super::rows::Tables;
-use super::server::{Server, ServersBy, Size};
+use super::server::{Server, Size};
 use crate::index::{Entries, IndexKey};
-use crate::owned::Owned;
 use crate::table::Row;
 use host_state::hardware::is_default;
 use host_state::pci::{PciAddress, PciAssignment, PciDevice, PciFunction};
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a flavor asks for, by the aliases.
 pub type PciRequests = BTreeMap<String, PciRequest>;
@@ -51,7 +50,7 @@ pub struct PciOffer {
     /// The operator knows that its drives are not blank.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allows_data: bool,
-    /// Its drives have the data of a former server. It stays out of use until it is offered anew.
+    /// Its drives have the data of a former server. It stays out of use until the operator has cleaned it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub needs_cleaning: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,13 +101,16 @@ pub enum PciOffersBy<'a> {
 impl IndexKey<PciOffer> for PciOffersBy<'_> {}
 
 impl Size {
-    /// True if its servers keep data on drives of their hosts.
-    pub fn has_pci_storage(&self) -> bool {
-        self.pci.values().any(|request| request.is_storage)
-    }
-
     fn pci_count(&self, alias: &str) -> usize {
         self.pci.get(alias).map_or(0, |request| request.count)
+    }
+}
+
+impl Server {
+    /// True if it keeps data on drives of a host, or would have them again after a revert.
+    pub fn has_pci_storage(&self) -> bool {
+        let sizes = self.old_size.iter().chain([&self.size]);
+        sizes.flat_map(|size| size.pci.values()).any(|request| request.is_storage)
     }
 }
 
@@ -163,54 +165,55 @@ impl Tables {
         }
 
         self.release_pci(server);
-        if let Some(host) = self.claiming_host(server) {
-            self.claim_pci(server, host);
+        if server.is_going() {
+            return;
         }
-    }
 
-    /// The host on which a server claims the devices of its present size: a new one, or its own for a new size.
-    /// At other times it claims none, so no blank drive takes the place of one that is missing.
-    fn claiming_host<'s>(&self, server: &'s Server) -> Option<&'s str> {
         let stored = self.servers.get(&server.id);
         let is_new = |host: &&String| stored.is_none_or(|stored| stored.hosts().all(|old| old != *host));
         let is_resized = stored.is_some_and(|stored| stored.size.pci != server.size.pci);
+        let has_moved =
+            stored.is_some_and(|stored| stored.host != server.host && stored.host != server.next_host);
 
-        let host = server.hosts().find(is_new).or(server.host.as_ref().filter(|_| is_resized));
-        host.filter(|_| !server.is_going()).map(String::as_str)
+        // Drives are claimed only on a new host, and for a new size. So no blank one stands in for a lost one.
+        match (server.hosts().find(is_new), &server.host) {
+            (Some(host), _) => self.claim_pci(server, host, true),
+            (None, Some(host)) if is_resized || has_moved => {
+                self.claim_pci(server, host, is_resized && server.old_size.is_some());
+            }
+            _ => {}
+        }
     }
 
-    fn lacking_pci(&self, server: &Server, host: &str, alias: &str) -> usize {
+    /// How many devices of an alias a server needs on a host, beyond those that it has.
+    pub fn lacking_pci(&self, server: &Server, host: &str, alias: &str) -> usize {
         server.size.pci_count(alias).saturating_sub(self.pci_claims(&server.id, host, alias).len())
     }
 
-    fn put_pci_claim(&mut self, offer: PciOffer, server: String) {
-        let claim = PciClaim { server, number: self.number("pci-claim") };
-        self.touch(&offer.host);
-        self.pci_offers.put(PciOffer { claim: Some(claim), ..offer });
+    pub fn new_pci_claim(&mut self, server: &str) -> PciClaim {
+        PciClaim { server: server.to_owned(), number: self.number("pci-claim") }
     }
 
-    fn claim_pci(&mut self, server: &Server, host: &str) {
+    fn claim_pci(&mut self, server: &Server, host: &str, with_storage: bool) {
         let mut wanted = Vec::new();
-        for alias in server.size.pci.keys() {
+        for (alias, _) in server.size.pci.iter().filter(|(_, request)| with_storage || !request.is_storage) {
             let lacking = self.lacking_pci(server, host, alias);
             wanted.extend(self.free_pci_offers(host, alias).into_iter().take(lacking).cloned());
         }
 
-        wanted.into_iter().for_each(|offer| self.put_pci_claim(offer, server.id.clone()));
+        for offer in wanted {
+            let claim = Some(self.new_pci_claim(&server.id));
+            self.pci_offers.put(PciOffer { claim, ..offer });
+            self.touch(host);
+        }
     }
 
-    /// Stores a free offer. A server whose device was withdrawn as missing gets it before all others.
-    pub fn add_pci_offer(&mut self, offer: PciOffer) {
-        let lacks = |server: &&Server| {
-            server.next_host.is_none() && self.lacking_pci(server, &offer.host, &offer.alias) > 0
-        };
-        let waiting = self.servers.by(ServersBy::Host(&offer.host)).find(lacks).map(Owned::for_cloud);
-        let Some(mut server) = waiting else { return self.pci_offers.put(offer) };
-        self.put_pci_claim(offer, server.id.clone());
-
-        // The host defines its domain anew. Until it has the first desired state, it knows of no server.
-        server.desired.number += u64::from(server.desired.number > 0);
-        self.save(server);
+    /// The memory of a host's servers that have devices, but for one server. VFIO pins all of it.
+    pub fn pinned_mib(&self, host: &str, except: Option<&str>) -> u64 {
+        let claims = self.pci_offers_of(host).filter_map(|offer| offer.claim.as_ref());
+        let ids: BTreeSet<&str> =
+            claims.map(|claim| claim.server.as_str()).filter(|id| Some(*id) != except).collect();
+        ids.into_iter().filter_map(|id| self.servers.get(id)).map(|server| server.used().ram_mib).sum()
     }
 
     /// Until a resize is confirmed, the server keeps the devices of both sizes.

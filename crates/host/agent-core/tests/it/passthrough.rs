@@ -5,6 +5,8 @@ use crate::migrations::{act, copies, host_of, until};
 use crate::rebalancing::{create, hosts};
 use crate::servers::{settle, status};
 use crate::world::World;
+use cloud_core::compute::HostSettings;
+use cloud_core::members::Command;
 use host_state::Power;
 use http_core::Method::{Delete, Get, Post, Put};
 use libvirt_core::FaultProfile;
@@ -52,7 +54,7 @@ fn try_offer(w: &mut World, host: usize, bus: u8, body: Value) -> (u16, String) 
 }
 
 fn offer(w: &mut World, host: usize, bus: u8, alias: &str) {
-    assert_eq!(try_offer(w, host, bus, json!({"alias": alias})), (204, String::new()));
+    assert_eq!(try_offer(w, host, bus, json!({"alias": alias, "cleaned": true})), (204, String::new()));
 }
 
 /// The flavor's id is its spec, with dashes.
@@ -166,8 +168,11 @@ fn a_used_drive_goes_to_no_other_server_until_it_is_offered_again() {
     assert!(no_host(&mut w, "nvme:1").contains("alias nvme"));
 
     report(&mut w, 0, &[gpu(1), with(drive(2, "A"), "has_data", true.into()), drive(3, "B")]);
-    assert!(try_offer(&mut w, 0, 2, json!({"alias": "nvme"})).1.contains("is not blank"));
-    assert_eq!(try_offer(&mut w, 0, 2, json!({"alias": "nvme", "with_data": true})).0, 204);
+    assert!(
+        try_offer(&mut w, 0, 2, json!({"alias": "nvme", "with_data": true})).1.contains("A former server")
+    );
+    assert!(try_offer(&mut w, 0, 2, json!({"alias": "nvme", "cleaned": true})).1.contains("is not blank"));
+    assert_eq!(try_offer(&mut w, 0, 2, json!({"alias": "nvme", "with_data": true, "cleaned": true})).0, 204);
     offer(&mut w, 0, 3, "nvme");
     boot(&mut w, "nvme:2", 0);
 }
@@ -193,21 +198,90 @@ fn an_offer_rests_while_the_host_uses_its_device_or_has_another_one_there() {
 }
 
 #[test]
-fn a_drive_at_a_new_address_goes_back_to_its_server() {
+fn drives_that_swap_their_addresses_stay_with_their_servers() {
     let mut w = site(5);
+    let first = boot(&mut w, "nvme:1", 0);
+    let second = boot(&mut w, "nvme:1", 0);
+
+    report(&mut w, 0, &[gpu(1), drive(2, "B"), drive(3, "A")]);
+    w.run(20);
+    assert_eq!([functions(&w, 0, &first), functions(&w, 0, &second)], [["03:00.0"], ["02:00.0"]]);
+
+    // The second one's drive is gone, and the first one's has its address.
+    report(&mut w, 0, &[gpu(1), drive(2, "A")]);
+    assert_eq!(statuses(&mut w, 0), "free missing not_offered missing");
+    w.ok(Delete, &offer_path(0, 2), Value::Null);
+    w.run(20);
+    assert_eq!(functions(&w, 0, &first), ["02:00.0"]);
+    assert_eq!(functions(&w, 0, &second), [""; 0]);
+}
+
+#[test]
+fn only_the_operator_replaces_a_missing_drive() {
+    let mut w = site(11);
     let id = boot(&mut w, "nvme:1", 0);
     do_and_settle(&mut w, &id, "os-stop", "SHUTOFF");
-    report(&mut w, 0, &[with(drive(7, "A"), "has_data", true.into()), drive(3, "B")]);
-
-    // Neither now nor at its start does the server take the blank drive in place of its own.
+    report(&mut w, 0, &[drive(3, "B"), drive(6, "C"), with(drive(7, "D"), "has_data", true.into())]);
     w.ok(Delete, &offer_path(0, 2), Value::Null);
+    offer(&mut w, 0, 6, "nvme");
+
+    // The fake host starts it without the drive, which a real one refuses.
     do_and_settle(&mut w, &id, "os-start", "ACTIVE");
     assert_eq!(functions(&w, 0, &id), [""; 0]);
 
-    assert_eq!(try_offer(&mut w, 0, 7, json!({"alias": "nvme", "with_data": true})).0, 204);
+    let terms = json!({"alias": "nvme", "with_data": true});
+    assert!(try_offer(&mut w, 0, 7, terms.clone()).1.contains("Name the server"));
+    assert_eq!(try_offer(&mut w, 0, 7, with(terms.clone(), "server", "another".into())).0, 409);
+    assert_eq!(try_offer(&mut w, 0, 7, with(terms, "server", id.as_str().into())).0, 204);
     w.run(20);
     assert_eq!(functions(&w, 0, &id), ["07:00.0"]);
-    assert_eq!(statuses(&mut w, 0), "missing free in_use");
+}
+
+#[test]
+fn a_host_that_fails_before_a_resize_is_confirmed_costs_no_drive() {
+    let mut w = site(12);
+    let id = boot(&mut w, "nvme:1", 0);
+    w.ok(Post, "/compute/hosts/node-1/drain", json!({}));
+    resize(&mut w, &id, "tenth");
+    w.command(|_| Command::EnableHost("node-1".into()));
+
+    cut(&mut w, 0);
+    wait(&mut w, 120);
+    mend(&mut w, 0);
+    wait(&mut w, 200);
+    do_and_settle(&mut w, &id, "revertResize", "ACTIVE");
+    assert_eq!(functions(&w, 0, &id), ["02:00.0"]);
+}
+
+#[test]
+fn a_failover_to_the_host_of_the_old_size_claims_a_card_there() {
+    let mut w = site(13);
+    let id = create(&mut w, json!({"host": "node-1"}), json!({}));
+    settle(&mut w, &id, "ACTIVE");
+    w.ok(Delete, &offer_path(1, 1), Value::Null);
+    let with_card = flavor(&mut w, "gpu:1");
+    resize(&mut w, &id, &with_card);
+    offer(&mut w, 1, 1, "gpu");
+
+    cut(&mut w, 0);
+    until(&mut w, runs_on(&id, 1));
+    assert_eq!(functions(&w, 1, &id), ["01:00.0", "01:00.1"]);
+}
+
+#[test]
+fn pinned_memory_is_not_overcommitted() {
+    let mut w = site(14);
+    let ratios = HostSettings::Overcommit { host: "node-0".into(), cpu: None, ram: "2".parse().ok() };
+    w.command(|_| Command::Hosts(ratios.clone()));
+    let vast = json!({"id": "vast", "name": "vast", "vcpus": 1, "ram": 5000, "disk": 1});
+    w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": vast}));
+    let specs = json!({"extra_specs": {"pci_passthrough:alias": "nvme:1"}});
+    w.ok(Post, "/compute/v2.1/flavors/vast/os-extra_specs", specs);
+
+    for expected in ["ACTIVE", "ERROR"] {
+        let id = create(&mut w, json!({"flavorRef": "vast", "host": "node-0"}), json!({}));
+        settle(&mut w, &id, expected);
+    }
 }
 
 #[test]
@@ -360,7 +434,7 @@ fn random_step(w: &mut World, servers: &mut Vec<String>, flavors: &[String]) {
         3 => {
             return [2, 3]
                 .into_iter()
-                .for_each(|bus| drop(try_offer(w, host, bus, json!({"alias": "nvme"}))));
+                .for_each(|bus| drop(try_offer(w, host, bus, json!({"alias": "nvme", "cleaned": true}))));
         }
         4 => return w.hosts[host].cut_until = w.now + w.rng.up_to(std::time::Duration::from_secs(90)),
         5 => return w.kill_cloud(),

@@ -104,13 +104,16 @@ impl<'a> HostUse<'a> {
         self.root.udev(&format!("b{}", block.number()), key).unwrap_or_default()
     }
 
-    /// Also true for an OSD that does not run, or is not mounted.
-    fn is_osd(&self, drive: &Block) -> bool {
-        let has_osd_type = |block: &Block| {
+    /// The drive that has the marks of an OSD, which need not run nor be mounted.
+    fn marked_by_osd(&self, functions: &[PciFunction]) -> Option<String> {
+        let has_mark = |block: &Block| {
             let code = self.property(block, "ID_PART_ENTRY_TYPE");
             OSD_PARTITION_TYPES.iter().any(|prefix| code.starts_with(prefix))
+                || self.property(block, "ID_FS_TYPE") == "ceph_bluestore"
         };
-        self.osd_drives.contains(&drive.name()) || drive.tree().iter().any(has_osd_type)
+
+        let drive = self.drives_of(functions).into_iter().find(|drive| drive.tree().iter().any(has_mark))?;
+        Some(format!("its drive {} belongs to an OSD", drive.name()))
     }
 
     fn is_mounted(&self, block: &Block) -> bool {
@@ -146,7 +149,7 @@ impl<'a> HostUse<'a> {
     }
 
     fn drive_obstacle(&self, drive: &Block) -> Option<String> {
-        if self.is_osd(drive) {
+        if self.osd_drives.contains(&drive.name()) {
             Some(format!("its drive {} belongs to an OSD", drive.name()))
         } else if drive.tree().iter().any(|block| self.is_mounted(block)) {
             Some(format!("its drive {} is mounted", drive.name()))
@@ -163,21 +166,19 @@ impl<'a> HostUse<'a> {
     /// Why no new server may get a device.
     pub fn obstacle_to_offer(&self, functions: &[PciFunction]) -> Option<String> {
         let of_block = |block: Block| {
-            if self.property(&block, "ID_FS_TYPE") == "ceph_bluestore" {
-                return Some(format!("its drive {} belongs to an OSD", block.name()));
-            }
-
             let holder = block.holders().first()?.name();
             Some(format!("its drive {} is part of the volume or array {holder}", block.name()))
         };
 
         let mut blocks = self.drives_of(functions).into_iter().flat_map(Block::tree);
-        self.obstacle(functions).or_else(|| blocks.find_map(of_block))
+        self.marked_by_osd(functions)
+            .or_else(|| self.obstacle(functions))
+            .or_else(|| blocks.find_map(of_block))
     }
 
     /// Why the server that has a device cannot get it now. Idle volumes are no reason: at its boot, a host
-    /// activates those that a guest has made.
-    pub fn obstacle_to_start(&self, functions: &[PciFunction]) -> Option<String> {
+    /// activates those that a guest has made. Nor are an OSD's marks on a drive that is known to be the guest's.
+    pub fn obstacle_to_start(&self, functions: &[PciFunction], is_identified: bool) -> Option<String> {
         // Only this finds ZFS, and a program that has a raw device. A scan must not do it: for that moment,
         // nobody else could take the drive.
         let is_claimed = |block: &Block| {
@@ -187,7 +188,8 @@ impl<'a> HostUse<'a> {
             opened.is_err_and(|e| e.kind() == ErrorKind::ResourceBusy)
         };
 
-        self.obstacle(functions).or_else(|| {
+        let marked = self.marked_by_osd(functions).filter(|_| !is_identified);
+        marked.or_else(|| self.obstacle(functions)).or_else(|| {
             let mut blocks = self.drives_of(functions).into_iter().flat_map(Block::tree);
             let claimed = blocks.find(|block| block.children().is_empty() && is_claimed(block))?;
             Some(format!("its drive {} is in use", claimed.name()))

@@ -250,9 +250,39 @@ fn a_later_agent_gives_back_only_what_an_agent_has_taken() {
     assert!(machine.vfio().release_all_but(&BTreeSet::new()));
     assert_eq!(machine.read(wanted_driver), "\n");
 
-    // The operator binds it.
+    // The operator binds a card.
+    let machine = Machine::new();
+    machine.function("01:00.0", VGA, 1);
+    let assignment = machine.assignment();
     machine.write(wanted_driver, "vfio-pci\n");
     machine.link("sys/bus/pci/devices/0000:01:00.0/driver", "sys/bus/pci/drivers/vfio-pci");
     machine.vfio().take(&assignment).unwrap();
     assert!(!machine.vfio().release_all_but(&BTreeSet::new()));
+}
+
+#[test]
+fn a_drive_is_identified_once_in_each_boot() {
+    let machine = Machine::new();
+    machine.drive(1);
+    machine.write("proc/sys/kernel/random/boot_id", "first\n");
+    let assignment = machine.assignment();
+    machine.refusal(&assignment);
+
+    machine.link("sys/bus/pci/devices/0000:01:00.0/driver", "sys/bus/pci/drivers/vfio-pci");
+    fs::remove_dir_all(machine.root.join("sys/bus/pci/devices/0000:01:00.0/nvme")).unwrap();
+    machine.vfio().take(&assignment).unwrap();
+
+    machine.write("proc/sys/kernel/random/boot_id", "second\n");
+    assert!(machine.refusal(&assignment).contains("cannot read the serial number"));
+}
+
+#[test]
+fn an_osds_marks_stop_a_start_unless_the_drive_is_known_to_be_the_guests() {
+    let machine = Machine::new();
+    machine.volume_on(&machine.drive(1));
+    machine.write("run/udev/data/b253:0", "E:ID_FS_TYPE=ceph_bluestore\n");
+    assert!(machine.refusal(&machine.assignment()).contains("does not take"));
+
+    machine.write("sys/bus/pci/devices/0000:01:00.0/nvme/nvme1/serial", "");
+    assert!(machine.refusal(&machine.assignment()).ends_with("belongs to an OSD."));
 }

@@ -17,8 +17,10 @@ pub const DRIVER: &str = "vfio-pci";
 
 pub struct Vfio {
     root: Root,
-    /// The functions that the agent has taken. One that the operator has bound to VFIO stays so.
+    /// The functions that an agent has checked and taken since this boot. One that the operator has bound to VFIO
+    /// stays so.
     taken: BTreeSet<PciAddress>,
+    boot_id: String,
     file: StateFile,
 }
 
@@ -29,13 +31,19 @@ fn write(path: &Path, text: &str) -> anyhow::Result<()> {
 impl Vfio {
     pub fn new(root: Root, file: PathBuf) -> Vfio {
         let file = StateFile::load(file);
-        let taken = file.text().lines().filter_map(|line| line.parse().ok()).collect();
-        Vfio { root, taken, file }
+        let boot_id = inventory::read(&root.join("proc/sys/kernel/random/boot_id")).unwrap_or_default();
+
+        let mut lines = file.text().lines();
+        let is_of_this_boot = lines.next() == Some(boot_id.as_str());
+        let taken = lines.filter(|_| is_of_this_boot).filter_map(|line| line.parse().ok()).collect();
+        Vfio { root, taken, boot_id, file }
     }
 
     fn save(&mut self) {
         let lines: Vec<String> = self.taken.iter().map(|address| format!("{address}\n")).collect();
-        self.file.save(&lines.concat());
+        let text =
+            if lines.is_empty() { String::new() } else { format!("{}\n{}", self.boot_id, lines.concat()) };
+        self.file.save(&text);
     }
 
     fn is_bound(&self, address: PciAddress) -> bool {
@@ -50,9 +58,15 @@ impl Vfio {
 
         let mut devices =
             inventory::groups(&self.root).into_iter().map(|group| inventory::describe(&self.root, group));
+        let Some(device) = devices.find(|device| device.has_functions(functions)) else {
+            bail!("The PCI device {address} ({alias}) is gone, or is another one now.");
+        };
+
+        let is_identified = device.has_serials(functions);
+        let has_serial = functions.iter().all(|function| function.serial.is_some());
         ensure!(
-            devices.any(|device| device.has_functions(functions)),
-            "The PCI device {address} ({alias}) is gone, or is another one now."
+            !has_serial || is_identified || self.taken.contains(&address),
+            "The host cannot read the serial number of the drive {address} ({alias}). Bind it to its own driver."
         );
 
         let unbound: Vec<PciAddress> =
@@ -60,7 +74,7 @@ impl Vfio {
         if unbound.is_empty() {
             return Ok(());
         }
-        if let Some(why) = HostUse::read(&self.root).obstacle_to_start(functions) {
+        if let Some(why) = HostUse::read(&self.root).obstacle_to_start(functions, is_identified) {
             bail!("The host needs its PCI device {address} ({alias}): {why}.");
         }
 
@@ -115,7 +129,7 @@ impl Vfio {
 
         let mut has_released = false;
         for address in surplus {
-            // After a boot the host has it already.
+            // The operator may have given it back already.
             let wanted = inventory::read(&self.root.function(address).join("driver_override"));
             if wanted.as_deref() == Some(DRIVER) {
                 if let Err(e) = self.rebind(address, "") {

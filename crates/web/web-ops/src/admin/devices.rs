@@ -2,7 +2,7 @@
 
 use super::common::{Outcome, below};
 use crate::storage::servers::{host_link, server_link};
-use cloud_api::compute::operator::PciDevice;
+use cloud_api::compute::operator::{OfferPciDevice, PciDevice};
 use cloud_api::compute::servers::Server;
 use http_core::Fault;
 use web::cloud::{Session, no_page, submit};
@@ -93,6 +93,10 @@ async fn offer(session: &Session, visit: &Visit, device: &PciDevice) -> Outcome 
     let hint = "Flavors ask for a device by this name. Give devices of the same kind the same one.";
     let mut fields =
         vec![Field::text("alias", "Alias").value(device.alias.as_deref().unwrap_or_default()).hint(hint)];
+    if device.status == "needs_cleaning" {
+        let promise = [("yes", "I have erased it, or the next server may read what is left")];
+        fields.push(Field::checks("cleaned", "Its former data", promise));
+    }
     if device.has_data {
         let consent = [("yes", "Offer it with its data, which a server can then read and overwrite")];
         fields.push(Field::checks("data", "The drive is not blank", consent).about(&["blank"]));
@@ -101,8 +105,13 @@ async fn offer(session: &Session, visit: &Visit, device: &PciDevice) -> Outcome 
     let question = format!("Offer {} of {}? A server gets all of these functions:", device.name, device.host);
     let form = Form::new(visit, "Offer", fields).confirm(question, functions(device)).cancel(URL);
     submit(Page::new("Offer device").under(TITLE, URL), form, async |form| {
-        let with_data = form.given("data").is_some();
-        session.api.offer_pci_device(&device.host, &device.address, form.get("alias"), with_data).await?;
+        let terms = OfferPciDevice {
+            alias: form.get("alias").to_owned(),
+            with_data: form.given("data").is_some(),
+            cleaned: form.given("cleaned").is_some(),
+            server: None,
+        };
+        session.api.offer_pci_device(&device.host, &device.address, &terms).await?;
         Ok(URL.to_owned())
     })
     .await
@@ -111,8 +120,7 @@ async fn offer(session: &Session, visit: &Visit, device: &PciDevice) -> Outcome 
 async fn withdraw(session: &Session, visit: &Visit, device: &PciDevice) -> Outcome {
     let mut page = Page::new("Withdraw device").under(TITLE, URL);
     if device.server.is_some() {
-        let text =
-            "Its server does not start until you offer another device of this host under the same alias.";
+        let text = "Its server does not start until you offer it another device of this host.";
         page = page.with(Block::Notice(Tone::Warn, text.into()));
     }
 
