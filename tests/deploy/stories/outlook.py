@@ -44,6 +44,13 @@ def story(lab: Lab) -> None:
     one("loligo deploy status", "[host3] warning: no boot would start osd.", "systemctl enable ceph-osd.target")
     three("systemctl -q enable ceph-osd.target ceph-mon@host3")
 
+    three("systemctl -q mask ceph-mon.target")
+    expect(f"{no_boot} mon.host3; run `systemctl unmask ceph-mon.target`")
+    three("systemctl -q unmask ceph-mon.target")
+
+    # A new working folder knows every host.
+    one("mkdir ../new; cd ../new; loligo deploy config pull host1; grep -c host[123]: *hosts*", "3")
+
     rules = "add table inet f; add chain inet f i { type filter hook input priority 0; }; add rule inet f i"
     two(f"nft '{rules} tcp dport 9 drop'")
     three(f"nft '{rules} ip saddr {two.address} tcp dport 6789 reject with tcp reset'")

@@ -42,6 +42,14 @@ def grow(ceph1: Host, ceph2: Host) -> None:
     for pg in ceph1.ceph("pg ls-by-pool data")["pg_stats"]:
         assert [len(set(pg["up"]) & set(osds)) for osds in hosts] == [1, 1, 1], pg
 
+    # The manual's steps spread an erasure coded pool, too.
+    profile = "ceph osd erasure-code-profile set {0} k=2 m=1 crush-failure-domain={0}"
+    ceph1(f"{profile.format('osd')}; ceph osd pool create cold 4 4 erasure osd")
+    until("health warns of shards", lambda: "pool 'cold' has the failure domain osd" in ceph1("ceph health detail"))
+    ceph1(f"{profile.format('host')}; ceph osd crush rule create-erasure by-host host")
+    ceph1("ceph osd pool set cold crush_rule by-host; ceph osd pool application enable cold rbd")
+    until("health is content", lambda: "POOL_REPLICAS_SHARE_HOST" not in ceph1("ceph health detail"))
+
 
 def wipe(ceph1: Host, ceph2: Host) -> None:
     # A host is installed anew, and has no record of its OSD.

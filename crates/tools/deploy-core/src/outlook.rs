@@ -49,6 +49,9 @@ pub struct Path {
 pub struct Readings {
     /// Daemons that no boot would start, each with the unit that is not enabled.
     pub not_enabled: Vec<(String, String)>,
+    /// The same, each with the unit that is masked.
+    #[serde(default)]
+    pub masked: Vec<(String, String)>,
     /// The agent's bridges that do not exist, by their physical networks.
     pub missing_bridges: BTreeMap<String, String>,
     pub paths: BTreeMap<IpAddr, Path>,
@@ -78,6 +81,9 @@ pub fn warnings(host: &str, endpoints: &[Endpoint], answers: &Answers) -> Vec<St
     let mut all = Vec::new();
     for (daemon, unit) in &answer.readings.not_enabled {
         all.push(format!("no boot would start {daemon}; run `systemctl enable {unit}`"));
+    }
+    for (daemon, unit) in &answer.readings.masked {
+        all.push(format!("no boot would start {daemon}; run `systemctl unmask {unit}`"));
     }
     for (network, bridge) in &answer.readings.missing_bridges {
         all.push(missing_bridge(network, bridge));

@@ -168,8 +168,13 @@ impl PathInfo {
 
         let begun = self.owners.first().map(|r| format!("an OSD on {} is half made", r.requested));
         let Some(content) = begun.or(self.content.clone()) else { return Ok(()) };
+        let host = Failure::HOST;
         let next = match self.is_device() {
-            true => format!("if its data may go: ceph-deploy disk zap {}:{path}", Failure::HOST),
+            true if self.has_osd_marks && self.owners.is_empty() => format!(
+                "to use the OSD on it again: ceph-deploy osd activate {host}:{path}; if its data may go: \
+                 ceph-deploy disk zap {host}:{path}"
+            ),
+            true => format!("if its data may go: ceph-deploy disk zap {host}:{path}"),
             false => "take another path, or empty this one if nothing needs its files".into(),
         };
         Err(Failure::new(format!("{path} is not empty: {content}"), next))

@@ -312,7 +312,15 @@ fn execute(plan: &Plan, fleet: &mut Fleet, folder: &Folder, report: &Report) -> 
                 break;
             }
             Stage::WriteConf(text) => _ = folder.store(files::CONF, text)?,
-            Stage::WriteSpec(text) => _ = folder.store(files::SPEC, text)?,
+            Stage::WriteSpec(text) => {
+                folder.store(files::SPEC, text)?;
+
+                // The cluster's maps lack the hosts without a monitor or an OSD.
+                let targets = deploy_core::spec::Spec::parse(text).ok().and_then(|spec| spec.targets().ok());
+                for target in targets.unwrap_or_default() {
+                    folder.note_host(&target.name, Some(&target))?;
+                }
+            }
             Stage::NewMonKey => {
                 let name = AuthName::parse("mon.").context("the monitors' name")?;
                 let keyring = Keyring::generate(name, KeyType::Aes, &[("mon", "allow *")], &runtime::System);

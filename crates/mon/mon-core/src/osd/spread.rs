@@ -1,5 +1,5 @@
-//! Pools whose replicas can share a host although the cluster has a host for each. A cluster that began on a
-//! single host has such a rule (`POOL_REPLICAS_SHARE_HOST`, not one of stock's codes).
+//! Pools whose replicas or shards can share a host although the cluster has a host for each. A cluster that
+//! began on a single host has such a rule (`POOL_REPLICAS_SHARE_HOST`, not one of stock's codes).
 
 use crate::state::View;
 use mgr_core::upmaps::reach;
@@ -21,9 +21,12 @@ fn hosts_of_osd_rule(v: &View, pool: PoolId) -> Option<usize> {
 
 /// True if a rule chooses among buckets. This is cheap, and so for nearly all rules.
 fn chooses_buckets(v: &View, rule: i32) -> bool {
-    use crush::op::{CHOOSE_FIRSTN, CHOOSELEAF_FIRSTN};
+    use crush::op::{CHOOSE_FIRSTN, CHOOSE_INDEP, CHOOSELEAF_FIRSTN, CHOOSELEAF_INDEP};
     let mut steps = v.osd.map.crush.rule(rule).into_iter().flat_map(|rule| &rule.steps);
-    steps.any(|step| matches!(step.op, CHOOSE_FIRSTN | CHOOSELEAF_FIRSTN) && step.arg2 > 0)
+    steps.any(|step| {
+        matches!(step.op, CHOOSE_FIRSTN | CHOOSELEAF_FIRSTN | CHOOSE_INDEP | CHOOSELEAF_INDEP)
+            && step.arg2 > 0
+    })
 }
 
 /// One line for each such pool.
@@ -31,7 +34,7 @@ pub(super) fn unspread_pools(v: &View) -> Vec<String> {
     let map = &v.osd.map;
     let mut by_rule: BTreeMap<i32, Option<usize>> = BTreeMap::new();
     let mut lines = Vec::new();
-    for (id, pool) in map.pools.iter().filter(|(_, pool)| pool.size > 1 && !pool.is_erasure()) {
+    for (id, pool) in map.pools.iter().filter(|(_, pool)| pool.size > 1) {
         let Some(rule) = map.pool_rule(pool).filter(|rule| !chooses_buckets(v, *rule)) else { continue };
         let hosts = *by_rule.entry(rule).or_insert_with(|| hosts_of_osd_rule(v, *id));
         if let Some(hosts) = hosts.filter(|hosts| *hosts >= HOSTS_MIN.max(pool.size.into())) {

@@ -101,7 +101,8 @@ pub fn for_check(code: &str) -> &'static str {
         }
         "POOL_REPLICAS_SHARE_HOST" => {
             "One failed host can lose this pool. Run `ceph osd crush rule create-replicated by-host default \
-             host`, and then `ceph osd pool set POOL crush_rule by-host`."
+             host`, and then `ceph osd pool set POOL crush_rule by-host`. For an erasure coded pool, \
+             make the rule by `ceph osd crush rule create-erasure`."
         }
         "POOL_MIXED_OSDS" => "Give the pool a CRUSH rule that reaches only stock's OSDs, or only loligo's.",
         "POOL_TOO_FEW_PGS" | "POOL_TOO_MANY_PGS" | "TOO_FEW_PGS" | "TOO_MANY_PGS" => {

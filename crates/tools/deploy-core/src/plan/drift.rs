@@ -62,9 +62,27 @@ impl Planner<'_> {
         Spec::parse(self.world.cluster()?.applied_file.as_ref()?).ok()
     }
 
+    /// A folder's file may be older than the last `apply`. Backups and alerts that end are missed too late.
+    fn warn_of_dropped_jobs(&mut self, last: &Spec, next: &Spec) {
+        let tables = |spec: &Spec| {
+            let steward = spec.steward();
+            let schedules = steward.schedules.keys().map(|name| format!("[schedules.{name}]"));
+            let stores = steward.stores.keys().map(|name| format!("[stores.{name}]"));
+            let targets = steward.notify.keys().map(|name| format!("[notify.{name}]"));
+            Vec::from_iter(schedules.chain(stores).chain(targets))
+        };
+
+        let kept = tables(next);
+        let Ok(host) = self.monitor_host() else { return };
+        for table in tables(last).into_iter().filter(|table| !kept.contains(table)) {
+            self.warn(&host, format!("the file of the last apply had {table}, and this one lacks it"));
+        }
+    }
+
     pub(super) fn warn_of_drift(&mut self, spec: &Spec) {
         let world = self.world;
         let Some(last) = self.last_spec() else { return };
+        self.warn_of_dropped_jobs(&last, spec);
 
         for (name, answer) in &world.hosts {
             let Ok(host) = answer else { continue };

@@ -70,10 +70,12 @@ impl<'w> Planner<'w> {
 
     /// `names` are all hosts of the command.
     pub(super) fn guard_purge(&mut self, names: &[&str]) -> Result<(), Failure> {
-        let Some(live) = self.host_in_service().filter(|_| !self.world.may_wipe_last_copies) else {
-            return Ok(());
-        };
         let world = self.world;
+        let in_service = self.host_in_service().map(|name| format!("{name} is still in service"));
+        let silent = world.hosts.iter().find(|(_, answer)| answer.is_err());
+        let silent = silent.map(|(name, _)| format!("{name} does not answer, and may still be in service"));
+        let Some(live) = in_service.or(silent).filter(|_| !world.may_wipe_last_copies) else { return Ok(()) };
+
         let (going, staying): (Vec<_>, Vec<_>) = world.members().partition(|(name, _)| names.contains(name));
 
         let last = |has: fn(&Host) -> bool| {
@@ -82,7 +84,7 @@ impl<'w> Planner<'w> {
         };
         for (name, what) in [(last(has_monitor), "monitor's store"), (last(has_cloud_node), "cloud node")] {
             if let Some(name) = name {
-                let why = format!("it has the last {what} that can be found, and {live} is still in service");
+                let why = format!("it has the last {what} that can be found, and {live}");
                 return Err(
                     Failure::last_copy(why, "to remove the whole cluster, purge all hosts first").on(name)
                 );

@@ -58,7 +58,10 @@ impl Planner<'_> {
             |o: &&Osd| path_info.guids.contains(&o.uuid) && !path_info.osds.iter().any(|r| r.uuid == o.uuid);
         if let Some(Osd { id, .. }) = self.world.cluster().and_then(|c| c.osds.iter().find(is_its)) {
             let why = format!("{path} holds osd.{id} of this cluster");
-            return Err(Failure::new(why, format!("ceph-deploy osd remove {id}")).on(host));
+            let next = format!(
+                "ceph-deploy osd remove {id}; or, to use it again: ceph-deploy osd activate {host}:{path}"
+            );
+            return Err(Failure::new(why, next).on(host));
         }
 
         self.guard_zap(host, &path_info)?;

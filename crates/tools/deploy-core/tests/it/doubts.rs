@@ -31,6 +31,9 @@ fn each_slip_gets_one_warning() {
         ("", &[BOTH; 3], "no cloud_address"),
         ("cloud_address = '10.0.1.9'", &[BOTH; 3], "outside public_network"),
         ("cloud_address = '10.0.0.255'", &[BOTH; 3], "last address"),
+        ("cloud_address = '10.0.0.9'\nhosts.h0.address = '10.0.0.9'", &[BOTH; 3], "is the address of h0"),
+        ("hosts.h0.ssh = 'x'\nhosts.h1.ssh = 'x'", &["'mon'"; 3], "h0 and h1 have the same ssh destination"),
+        ("dashboard_port = 6789", &["'mon'"], "port of the monitors"),
         (&schedule("server:web"), &[BOTH], "server:web selects by id"),
     ] {
         let found = doubts_of(top, roles);

@@ -84,6 +84,7 @@ pub fn inspect(host: &str, endpoints: &[Endpoint]) -> anyhow::Result<Readings> {
     let daemons = units::all()?;
     for daemon in &daemons {
         readings.not_enabled.extend(units::missing_at_boot(daemon).map(|unit| (daemon.to_string(), unit)));
+        readings.masked.extend(units::masked_at_boot(daemon).map(|unit| (daemon.to_string(), unit)));
     }
 
     if daemons.contains(&Daemon::Agent) {

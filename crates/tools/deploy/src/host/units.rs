@@ -163,6 +163,18 @@ pub fn missing_at_boot(daemon: &Daemon) -> Option<String> {
     Some(targets.into_iter().next().unwrap_or(unit))
 }
 
+/// The masked unit that keeps a boot from starting this daemon: its own, its template, or its target.
+pub fn masked_at_boot(daemon: &Daemon) -> Option<String> {
+    let unit = unit(daemon);
+    let template = unit.split_once('@').map(|(name, _)| format!("{name}@.service"));
+    let targets = wanted_by(&unit);
+
+    let is_masked = |unit: &String| {
+        fs::read_link(format!("/etc/systemd/system/{unit}")).is_ok_and(|to| to.as_os_str() == "/dev/null")
+    };
+    [unit].into_iter().chain(template).chain(targets).find(is_masked)
+}
+
 pub fn start(daemon: &Daemon) -> anyhow::Result<()> {
     // First its own unit, which then names its target.
     for _ in 0..2 {

@@ -53,3 +53,14 @@ fn apply_names_what_it_undoes_and_not_what_the_file_changes() {
     let (two_hosts, _) = SPEC.rsplit_once('\n').unwrap();
     assert_eq!(undone(&applied(two_hosts), two_hosts), ["it has joined the cluster"]);
 }
+
+#[test]
+fn apply_names_a_schedule_that_only_the_last_file_had() {
+    let schedule =
+        "schedules.offsite = { job = 'snapshot', when = 'hourly', select = ['pool:data'], keep.last = 1 }";
+    let newer = format!("{schedule}\n{SPEC}");
+    let world = applied(&newer);
+
+    assert!(apply(&world, SPEC).contains("the file of the last apply had [schedules.offsite]"));
+    assert!(!apply(&world, &newer).contains("the file of the last apply"));
+}

@@ -85,6 +85,18 @@ fn the_last_store_of_a_cluster_in_service_needs_the_flag() {
 }
 
 #[test]
+fn hosts_that_do_not_answer_may_need_the_last_store() {
+    let mut world = purged(running(), &["a"]);
+    for name in ["b", "c"] {
+        world.hosts.insert(name.into(), Err(Failure::new("no route", "")));
+    }
+
+    let purge = |world: &World| plan(world, |p| p.purge_data(&["a"]));
+    has_in_order(&purge(&world), &["refused", "last monitor's store", "b does not answer", FLAG]);
+    assert!(!purge(&meant(world)).contains("refused"));
+}
+
+#[test]
 fn the_keys_stay_while_osds_outlive_their_monitors() {
     let forget = |world: &World| plan(world, |p| p.forget_keys());
     assert!(forget(&running()).contains("Delete"));
