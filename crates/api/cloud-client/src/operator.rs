@@ -4,8 +4,8 @@ use crate::call::{Prepared, escape};
 use crate::{Api, Call, Error, LocalFuture};
 use bytes::Bytes;
 use cloud_api::compute::operator::{
-    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, OfferPciDevice, PciDevices,
-    Requester, Restore, SwapStagingImages, Usage,
+    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, OfferPciDevice,
+    PciDevices, Requester, Restore, SwapStagingImages, Usage,
 };
 use cloud_api::compute::servers::Server;
 use cloud_api::volume::volumes::Volume;
