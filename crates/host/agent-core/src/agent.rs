@@ -618,9 +618,10 @@ impl Agent {
     }
 }
 
-/// The ids of a server's devices, each with true if it shall go.
+/// The ids of a server's devices, each with true if it shall go. Of a drive, only the CD counts.
 fn devices(s: &Server) -> impl Iterator<Item = (&String, bool)> {
-    s.disks.iter().map(|d| (&d.id, d.leaves)).chain(s.ports.iter().map(|p| (&p.id, p.leaves)))
+    let disks = s.disks.iter().map(|d| (&d.id, d.leaves || d.options.is_empty));
+    disks.chain(s.ports.iter().map(|p| (&p.id, p.leaves)))
 }
 
 impl Backoff {

@@ -3,7 +3,7 @@
 use crate::describe::{Storage, disk, domain, id, interface};
 use host_state::hardware::GuestSize;
 use host_state::source::DiskSource;
-use host_state::{Power, Server};
+use host_state::{Disk, Power, Server};
 use libvirt_core::xml::Device;
 use libvirt_core::{State, Stop, VirtCommand};
 use std::collections::BTreeMap;
@@ -109,8 +109,18 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
         }
     };
 
-    let ready = s.disks.iter().filter(|d| d.leaves || d.source.as_ref().is_none_or(DiskSource::is_ready));
-    let disks = ready.filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));
+    // The drive stays in the guest, and only its CD is out.
+    let eject = |d: &Disk| {
+        let is_due = !skip(&d.id) && k.devices.get(&d.id) != Some(&Plugged::Out);
+        let empty_drive = || VirtCommand::Attach(uuid, Box::new(Device::Disk(disk(storage, d))));
+        is_due.then(|| Next::Device(d.id.clone(), Plugged::Out, empty_drive()))
+    };
+
+    let disks = s.disks.iter().filter_map(|d| match d.source.as_ref() {
+        _ if d.options.is_empty && !d.leaves => eject(d),
+        Some(source) if !d.leaves && !source.is_ready() => None,
+        _ => plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))),
+    });
     let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(s, p))));
     let grown = s.disks.iter().filter(|d| !d.leaves && !skip(&d.id)).filter_map(|d| {
         let bytes = d.bytes.filter(|bytes| k.devices.get(&d.id) != Some(&Plugged::Grown(*bytes)))?;

@@ -48,6 +48,11 @@ impl Folder {
         self.0.join("pipes")
     }
 
+    /// The folder in which the certificates of secure boot are enrolled.
+    pub fn enrollment(&self) -> PathBuf {
+        self.0.join("enrollment")
+    }
+
     fn server(&self, id: Uuid) -> PathBuf {
         self.servers().join(id.to_string())
     }

@@ -31,6 +31,7 @@ mod record;
 mod run;
 mod run_records;
 mod saved_memory;
+mod secure_boot;
 mod serial;
 mod state_file;
 mod superseded;

@@ -4,6 +4,7 @@
 //! A live migration carries the variables by itself. Every other way to a host begins with the cloud's copy.
 
 use crate::folder::Folder;
+use crate::secure_boot::FirstVariables;
 use anyhow::{Context, anyhow};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -35,6 +36,7 @@ struct Store {
     file: PathBuf,
     /// The cloud's copy.
     stored: Option<Credential>,
+    has_secure_boot: bool,
     /// The guest is on its way here, and the file is still the firmware's template.
     is_incoming: bool,
     /// The digest of the file as it was last read, and its report if it fits one.
@@ -50,6 +52,7 @@ pub struct UefiStores {
     all: BTreeMap<Uuid, Store>,
     /// Variables that the cloud lacks.
     reports: BTreeMap<String, Credential>,
+    first_variables: FirstVariables,
 }
 
 /// A power loss can leave the file empty.
@@ -62,13 +65,18 @@ fn pack(bytes: &[u8]) -> Option<Credential> {
     (compressed.len() <= COMPRESSED_MAX).then(|| Credential(STANDARD.encode(compressed)))
 }
 
-/// Without a copy, libvirt takes the firmware's template. It gives the file to QEMU's user.
-fn install(store: &Store) -> anyhow::Result<()> {
+/// With neither a copy nor `first`, libvirt takes the firmware's template. It gives the file to QEMU's user.
+fn install(store: &Store, first: Option<&[u8]>) -> anyhow::Result<()> {
     let _ = fs::remove_file(&store.file);
-    let Some(Credential(text)) = &store.stored else { return Ok(()) };
+    let bytes = match (&store.stored, first) {
+        (Some(Credential(text)), _) => {
+            let bytes = inflate::decompress_to_vec_zlib_with_limit(&STANDARD.decode(text)?, FILE_MAX);
+            bytes.map_err(|e| anyhow!("{e}"))?
+        }
+        (None, Some(first)) => first.to_vec(),
+        (None, None) => return Ok(()),
+    };
 
-    let bytes = inflate::decompress_to_vec_zlib_with_limit(&STANDARD.decode(text)?, FILE_MAX);
-    let bytes = bytes.map_err(|e| anyhow!("{e}"))?;
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(&store.file)?;
     file.write_all(&bytes)?;
     Ok(file.sync_all()?)
@@ -77,7 +85,12 @@ fn install(store: &Store) -> anyhow::Result<()> {
 impl UefiStores {
     pub fn new(folder: Folder, libvirt_lib: Option<&Path>) -> UefiStores {
         let home = libvirt_lib.map(|lib| lib.join("qemu/nvram"));
-        UefiStores { folder, home, all: BTreeMap::new(), reports: BTreeMap::new() }
+        let mut first_variables = FirstVariables::new(folder.enrollment());
+        if home.is_some() {
+            first_variables.prepare();
+        }
+
+        UefiStores { folder, home, all: BTreeMap::new(), reports: BTreeMap::new(), first_variables }
     }
 
     /// Takes the cloud's copies.
@@ -90,6 +103,7 @@ impl UefiStores {
             let store = Store {
                 file: home.join(format!("{}_VARS.fd", agent_core::domain_name(s))),
                 stored: s.uefi_variables.clone(),
+                has_secure_boot: s.hardware.firmware == Firmware::SecureUefi,
                 is_incoming: s.migration.as_ref().is_some_and(|part| part.role == Role::Target),
                 ..old.remove(&id).unwrap_or_default()
             };
@@ -154,8 +168,15 @@ impl UefiStores {
             | VirtCommand::Migrate(id, MigrationStep::Prepare { .. }) => {
                 let Some(store) = self.all.get(id) else { return Ok(()) };
                 if !self.owns(*id, store) || read(&store.file).is_none() {
+                    let is_first_start = store.stored.is_none() && matches!(command, VirtCommand::Start(_));
+                    let first = if is_first_start && store.has_secure_boot {
+                        self.first_variables.get()?
+                    } else {
+                        None
+                    };
+
                     let _ = fs::remove_file(self.folder.owns_uefi(*id));
-                    install(store).with_context(|| {
+                    install(store, first).with_context(|| {
                         format!("the UEFI variables cannot be put at {}", store.file.display())
                     })?;
                     self.note_ownership(*id)?;
@@ -181,10 +202,13 @@ mod tests {
     const START: VirtCommand = VirtCommand::Start(ID);
 
     fn host(dir: &Path, stored: Option<&str>) -> (UefiStores, PathBuf) {
-        let mut stores = UefiStores::new(Folder(dir.join("agent")), Some(dir));
+        let mut stores = UefiStores::new(Folder(dir.join("agent")), None);
+        stores.first_variables = FirstVariables::made(b"enrolled");
         let file = dir.join("VARS.fd");
         let stored = stored.and_then(|text| pack(text.as_bytes()));
-        stores.all.insert(ID, Store { file: file.clone(), stored, ..Store::default() });
+        stores
+            .all
+            .insert(ID, Store { file: file.clone(), stored, has_secure_boot: true, ..Store::default() });
         (stores, file)
     }
 
@@ -227,6 +251,26 @@ mod tests {
         let (mut stores, _) = host(dir.path(), Some("old"));
         stores.before(PERIOD, &START).unwrap();
         assert_eq!(fs::read(&file).unwrap(), b"newer");
+    }
+
+    #[test]
+    fn only_a_guest_with_secure_boot_and_no_variables_gets_the_enrolled_ones() {
+        let started = |stored, own: Option<&str>, has_secure_boot| {
+            let dir = tempfile::tempdir().unwrap();
+            let (mut stores, file) = host(dir.path(), stored);
+            stores.all.get_mut(&ID).unwrap().has_secure_boot = has_secure_boot;
+            if let Some(own) = own {
+                fs::write(&file, own).unwrap();
+            }
+
+            stores.before(PERIOD, &START).unwrap();
+            fs::read_to_string(&file).ok()
+        };
+
+        assert_eq!(started(None, None, true).as_deref(), Some("enrolled"));
+        assert_eq!(started(None, Some("own"), true).as_deref(), Some("own"));
+        assert_eq!(started(Some("cloud"), None, true).as_deref(), Some("cloud"));
+        assert_eq!(started(None, None, false), None);
     }
 
     #[test]

@@ -280,4 +280,7 @@ pub struct DiskOptions {
     /// The guest's discards free no space.
     #[serde(skip_serializing_if = "is_default")]
     pub ignores_discard: bool,
+    /// It is a CD drive without a CD, and its image is not opened. From format level 5 on.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_empty: bool,
 }

@@ -22,6 +22,7 @@ pub mod peer;
 pub mod ratio;
 pub mod record;
 pub mod restart;
+pub mod secure_boot;
 pub mod sequence;
 pub mod source;
 pub mod sync;
@@ -477,7 +478,7 @@ pub struct ObservedServer {
 impl ObservedServer {
     /// The report of a simulated host, on which the desired state is reached at once.
     pub fn as_desired(s: &Server) -> ObservedServer {
-        let disks = s.disks.iter().filter(|d| !d.leaves).map(|d| &d.id);
+        let disks = s.disks.iter().filter(|d| !d.leaves && !d.options.is_empty).map(|d| &d.id);
         let devices = disks.chain(s.ports.iter().filter(|p| !p.leaves).map(|p| &p.id));
         ObservedServer {
             id: s.id.clone(),

@@ -20,6 +20,8 @@ pub trait Procedure: Xdr {
 pub const LIVE: u32 = 1;
 /// For `flags` of calls that change a domain: change what it will start with.
 pub const CONFIG: u32 = 2;
+/// For [`Update`]: take a CD out although the guest has locked its tray.
+pub const UPDATE_FORCE: u32 = 4;
 /// For [`DomainXml`]: what the domain will start with, not how it runs.
 pub const XML_INACTIVE: u32 = 2;
 /// For [`BlockResize`]: the size is in bytes, not in KiB.

@@ -31,9 +31,8 @@ pub const COMPUTE_PACKAGES: &[&str] = &[
     "nftables",
 ];
 
-/// Packages that a host without a mirror can do without, each with what it then lacks. HAProxy's own service
-/// listens nowhere.
-pub const OPTIONAL_PACKAGES: &[(&str, &str)] = &[
+/// A host without a mirror cannot install them. HAProxy's own service listens nowhere.
+const OPTIONAL_PACKAGES: &[(&str, &str)] = &[
     ("ovmf", "UEFI guests will not start"),
     ("haproxy", "load balancers that need a proxy will fail"),
     ("swtpm-tools", "guests with a TPM will not start"),
@@ -41,10 +40,19 @@ pub const OPTIONAL_PACKAGES: &[(&str, &str)] = &[
 
 /// [`COMPUTE_PACKAGES`], and what a host with this `/etc/os-release` needs besides.
 pub fn compute_packages(os_release: &str) -> Vec<&'static str> {
-    let version = os_release.lines().find_map(|line| line.strip_prefix("VERSION_ID="));
     // From Debian 13 on, libvirt keeps Ceph's keys only with this package.
-    let secrets = version
-        .is_none_or(|version| version.trim_matches('"') != "12")
-        .then_some("libvirt-daemon-driver-secret");
+    let secrets = (!is_debian_12(os_release)).then_some("libvirt-daemon-driver-secret");
     COMPUTE_PACKAGES.iter().copied().chain(secrets).collect()
+}
+
+/// Packages that a host with this `/etc/os-release` can do without, each with what it then lacks.
+pub fn optional_packages(os_release: &str) -> Vec<(&'static str, &'static str)> {
+    // Debian 12 has it only in its backports.
+    let enrollment = ("python3-virt-firmware", "secure boot will lack Microsoft's certificates of 2023");
+    OPTIONAL_PACKAGES.iter().copied().chain((!is_debian_12(os_release)).then_some(enrollment)).collect()
+}
+
+fn is_debian_12(os_release: &str) -> bool {
+    let version = os_release.lines().find_map(|line| line.strip_prefix("VERSION_ID="));
+    version.is_some_and(|version| version.trim_matches('"') == "12")
 }

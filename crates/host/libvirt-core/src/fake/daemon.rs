@@ -13,7 +13,7 @@ use crate::calls::{
     AgentCommand, Attach, AuthList, BlockResize, BlockSizes, CONFIG, Create, Define, DefineSecret, Destroy,
     Detach, DetachAlias, DomainByUuid, DomainState, DomainXml, HypervisorVersion, LIVE, Nmi, Open, Procedure,
     Register, Reset, Resume, START_FORCE_BOOT, START_PAUSED, Save, SecretByUuid, SetProcessors, SetSecret,
-    Shutdown, Statistics, Suspend, Undefine, UndefineSecret, XML_INACTIVE,
+    Shutdown, Statistics, Suspend, Undefine, UndefineSecret, Update, XML_INACTIVE,
 };
 use crate::command::State;
 use crate::event::{Event, Lifecycle, ShutoffReason};
@@ -270,6 +270,16 @@ impl Daemon {
                         devices.push(device.clone());
                         Ok(())
                     }
+                })
+            }),
+            Update::NUMBER => answer(request, |call: Update| {
+                let drive = parse(&call.xml)?;
+                self.change(call.domain.uuid, call.flags, |devices| {
+                    let Some(old) = devices.iter_mut().find(|d| name_of(d) == name_of(&drive)) else {
+                        return refuse(ErrorNumber::DEVICE_MISSING, "device not found");
+                    };
+                    *old = drive.clone();
+                    Ok(())
                 })
             }),
             Detach::NUMBER if self.is_config(request) => answer(request, |call: Detach| {

@@ -5,7 +5,7 @@ use super::power::{find, find_if_exists, state};
 use super::timeouts::JobTimeouts;
 use crate::calls::{
     Attach, BlockResize, BlockSizes, CONFIG, Detach, DetachAlias, DomainXml, LIVE, RESIZE_BYTES,
-    SetProcessors, XML_INACTIVE,
+    SetProcessors, UPDATE_FORCE, Update, XML_INACTIVE,
 };
 use crate::command::{Console, Fault, Outcome};
 use crate::event::{Event, Lifecycle};
@@ -28,7 +28,8 @@ async fn read_domain(ctx: &JobContext, domain: &DomainRef, flags: u32) -> Result
     Ok(ObservedDomain::read(&ctx.call(DomainXml { domain: domain.clone(), flags }).await?)?)
 }
 
-/// The running domain and its definition may differ, after a fault between: each gets what it lacks.
+/// The running domain and its definition may differ, after a fault between: each gets what it lacks. A CD
+/// drive that is there gets the device's medium.
 pub(super) async fn attach(ctx: &JobContext, uuid: Uuid, device: &Device) -> Result<(), Fault> {
     let domain = find(ctx, uuid).await?;
     let runs = state(ctx, &domain).await?.is_active();
@@ -38,10 +39,17 @@ pub(super) async fn attach(ctx: &JobContext, uuid: Uuid, device: &Device) -> Res
         }
 
         let observed = read_domain(ctx, &domain, view).await?;
-        match observed.device(&device.name()) {
-            Some(there) if there.source == device.source() => {}
-            Some(_) => return Err(Fault::Taken(device.name())),
-            None => {
+        match (observed.device(&device.name()), device) {
+            (Some(there), _) if there.source == device.source() => {}
+            (Some(there), Device::Disk(cd))
+                if cd.cdrom && there.element.attribute("device") == Some("cdrom") =>
+            {
+                let xml = cd.inserted_into(&there.element).to_xml();
+                let flags = if part == LIVE { LIVE | UPDATE_FORCE } else { part };
+                ctx.call(Update { domain: domain.clone(), xml, flags }).await?;
+            }
+            (Some(_), _) => return Err(Fault::Taken(device.name())),
+            (None, _) => {
                 let xml = device.element(observed.io_threads).to_xml();
                 ctx.call(Attach { domain: domain.clone(), xml, flags: part }).await?;
             }

@@ -124,6 +124,7 @@ impl Device {
     /// The image, file or tap behind it. Two devices with one name and one source are the same.
     pub fn source(&self) -> &str {
         match self {
+            Device::Disk(d) if d.options.is_empty => "",
             Device::Disk(d) => d.source.name(),
             Device::Interface(i) => &i.tap,
         }
@@ -151,7 +152,6 @@ impl Source {
 
 impl Disk {
     pub(super) fn element(&self, io_threads: IoThreads) -> Element {
-        let kind = if matches!(self.source, Source::File(_)) { "file" } else { "network" };
         let options = &self.options;
 
         // (The guest's flushes reach the disk, so nothing that it may rely on stays in the cache.)
@@ -165,10 +165,10 @@ impl Disk {
         }
 
         Element::new("disk")
-            .with("type", kind)
+            .with("type", self.kind())
             .with("device", if self.cdrom { "cdrom" } else { "disk" })
             .holding([driver])
-            .holding(self.source.elements(self.luks_secret))
+            .holding(self.medium())
             .holding([Element::new("target").with("dev", &self.target).with("bus", &self.bus)])
             .holding(self.serial.iter().map(|s| Element::text("serial", s)))
             .holding(machine::tune("iotune", &options.limits, &DISK_LIMITS))
@@ -176,6 +176,33 @@ impl Disk {
             .holding(options.shared.then(|| Element::new("shareable")))
             .holding(options.boot_order.map(|order| Element::new("boot").with("order", order)))
             .holding(self.scsi_address())
+    }
+
+    fn kind(&self) -> &'static str {
+        if self.options.is_empty || matches!(self.source, Source::File(_)) { "file" } else { "network" }
+    }
+
+    fn medium(&self) -> Vec<Element> {
+        if self.options.is_empty { Vec::new() } else { self.source.elements(self.luks_secret) }
+    }
+
+    /// A drive as libvirt has described it, with this one's medium. libvirt refuses any other difference.
+    pub fn inserted_into(&self, drive: &Element) -> Element {
+        const OF_MEDIUM: [&str; 4] = ["auth", "source", "backingStore", "encryption"];
+
+        let mut kept = drive.children.clone();
+        kept.retain(|child| !OF_MEDIUM.contains(&child.name.as_str()));
+        for child in &mut kept {
+            child.attributes.retain(|(name, _)| name != "tray");
+
+            // An empty drive has no format, and libvirt must never guess one.
+            if child.name == "driver" && child.attribute("type").is_none() {
+                child.attributes.push(("type".into(), "raw".into()));
+            }
+        }
+
+        let changed = Element::new("disk").with("type", self.kind()).with("device", "cdrom");
+        changed.holding(self.medium()).holding(kept)
     }
 
     /// Left to itself, libvirt would put the eighth disk on a further controller, of another model.

@@ -156,6 +156,25 @@ fn the_contract_holds_whatever_goes_wrong_between() {
 }
 
 #[test]
+fn a_drive_stays_while_its_cd_changes() {
+    let drive = |image: &str| {
+        let mut drive = Disk { cdrom: true, bus: "sata".into(), ..disk("sda", image) };
+        drive.options.is_empty = image.is_empty();
+        Device::Disk(drive)
+    };
+
+    let mut w = running(FaultProfile::GOOD);
+    for image in ["vms/setup", "", "", "vms/drivers"] {
+        assert!(matches!(w.execute(VirtCommand::Attach(ID, Box::new(drive(image)))), Ok(Outcome::Done)));
+    }
+
+    // A disk is no drive.
+    let Device::Disk(cd) = drive("vms/drivers") else { unreachable!() };
+    let in_disks_place = Device::Disk(Disk { target: "vdb".into(), ..cd });
+    assert!(matches!(w.execute(VirtCommand::Attach(ID, Box::new(in_disks_place))), Err(Fault::Taken(_))));
+}
+
+#[test]
 fn a_seed_repeats_itself() {
     let log = |seed| {
         let mut w = World::new(seed, FaultProfile::BAD);

@@ -3,7 +3,7 @@
 use super::cluster::Ceph;
 use super::system::{entries, exists, give, in_memory, put, read_trimmed, say};
 use super::{setup, units};
-use crate::cloud_needs::{COMPUTE_PACKAGES, OPTIONAL_PACKAGES, POOLS, users};
+use crate::cloud_needs::{COMPUTE_PACKAGES, POOLS, optional_packages, users};
 use crate::data_pools;
 use crate::wire::{Files, Level};
 use anyhow::Context;
@@ -220,7 +220,9 @@ pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Res
 
     if !flags.iter().any(|flag| flag == "--fake") {
         require_hypervisor()?;
-        for (package, loss) in OPTIONAL_PACKAGES {
+        for (package, loss) in
+            optional_packages(&std::fs::read_to_string("/etc/os-release").unwrap_or_default())
+        {
             if let Err(e) = setup::apt_install(&[package]) {
                 say(Level::Warning, &format!("{loss}: {e:#}"));
             }

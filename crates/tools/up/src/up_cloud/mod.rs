@@ -22,7 +22,7 @@ use crate::process::{self, TIMEOUT};
 use anyhow::{Context, anyhow, ensure};
 use cloud_api::compute::hosts::ComputeService;
 use cloud_client::Api;
-use deploy::cloud_needs::{OPTIONAL_PACKAGES, compute_packages};
+use deploy::cloud_needs::{compute_packages, optional_packages};
 use deploy::initial::{self, FirstNetworks};
 use runtime::say;
 use runtime::say::Progress;
@@ -148,11 +148,12 @@ pub fn install(settings: &Settings) -> anyhow::Result<()> {
         return Ok(());
     }
 
-    let mut needed = compute_packages(&fs::read_to_string("/etc/os-release").unwrap_or_default());
+    let os_release = fs::read_to_string("/etc/os-release").unwrap_or_default();
+    let mut needed = compute_packages(&os_release);
     needed.extend(packages::FIRST_START.iter().filter(|_| !settings.is_furnished));
     packages::ensure(&needed).context("nothing was started")?;
 
-    for (package, loss) in OPTIONAL_PACKAGES {
+    for (package, loss) in optional_packages(&os_release) {
         if let Err(e) = packages::ensure(&[package]) {
             say::aside(&format!("{loss}: {e:#}"));
         }
@@ -171,8 +172,8 @@ pub async fn up(
     start(layout, progress, settings, args).await.map_err(|e| match e.is::<packages::DownloadFailed>() {
         true => anyhow!(
             "{e:#}\nThe first `up --cloud` needs Debian's mirror, for the image `tiny`. The \
-             cloud is not ready yet, but some daemons run. When `apt-get update` works, the same `up` finishes \
-             it. To stop them: loligo down --dir {}",
+             cloud is not ready yet, but some daemons run. When `apt-get update` works, the same `up` \
+             finishes it. To stop them: loligo down --dir {}",
             crate::shell::quote(&layout.dir)
         ),
         false => e,

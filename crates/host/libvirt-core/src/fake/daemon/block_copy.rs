@@ -199,6 +199,7 @@ impl super::Live {
     /// The images that QEMU really has as disks.
     pub(super) fn images(&self) -> Vec<String> {
         let disks = ObservedDomain::of(&self.xml).devices.into_iter().filter(|d| d.element.name == "disk");
+        let disks = disks.filter(|d| !d.source.is_empty());
         disks.map(|d| self.unknown_pivots.get(&d.source).cloned().unwrap_or(d.source)).collect()
     }
 }
