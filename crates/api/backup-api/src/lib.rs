@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 /// Where all paths begin, at the cloud and at the steward.
 pub const ROOT: &str = "/backup/v1";
 
+/// The `schedule` of the backups that users have asked for. No schedule can have this name.
+pub const ON_REQUEST: &str = "on:request";
+
 /// The record by which the leading steward tells the cloud where it is: a service of the catalog.
 pub mod service {
     pub const TYPE: &str = "loligo-steward";
@@ -211,6 +214,61 @@ pub struct RestoreResponse {
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Restores {
     pub restores: Vec<Restore>,
+}
+
+/// `GET /servers/ID/stores`.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct ServerStores {
+    /// Those to which the caller may back the server up. The first is the default.
+    pub stores: Vec<String>,
+    /// So many of a server's backups on request stay in each.
+    pub kept: u32,
+}
+
+/// `POST /runs`.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(deny_unknown_fields)]
+pub struct NewRun {
+    pub server_id: String,
+    pub store: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum RunStatus {
+    Running,
+    Done,
+    Failed,
+}
+
+/// The making of a backup that a user has asked for.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Run {
+    pub id: String,
+    pub server_id: String,
+    pub project_id: String,
+    pub user_id: String,
+    pub user_name: String,
+    pub store: String,
+    pub status: RunStatus,
+    /// Why it has failed.
+    pub reason: Option<String>,
+    /// Its whole summary. Only administrators get it, since it names stores and pools.
+    pub detail: Option<String>,
+    pub created_at: Timestamp,
+    pub ended_at: Option<Timestamp>,
+}
+
+/// `POST /runs`.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct RunResponse {
+    pub run: Run,
+}
+
+/// `GET /runs`, newest first.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Runs {
+    pub runs: Vec<Run>,
 }
 
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]

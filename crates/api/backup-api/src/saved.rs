@@ -71,6 +71,17 @@ pub struct Drive {
     pub tag: Option<String>,
     /// Of a volume.
     pub delete_on_termination: bool,
+    /// Of a CD drive whose CD its user has chosen or changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub medium: Option<Medium>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum Medium {
+    /// The backup has no file of this drive.
+    Empty,
+    Loaded,
 }
 
 /// A network card, and what leads to its port.

@@ -131,11 +131,28 @@ impl Api {
         self.prepare(Method::Delete, &path).returning_nothing()
     }
 
-    /// Gives a server a new port in a network.
-    pub fn attach_interface(&self, id: &IdOf<Server>, network: &IdOf<Network>) -> Call<'_, ()> {
+    /// Gives a server a new port in a network, with this address or a free one.
+    pub fn attach_interface(
+        &self,
+        id: &IdOf<Server>,
+        network: &IdOf<Network>,
+        address: Option<std::net::IpAddr>,
+    ) -> Call<'_, ()> {
+        let fixed_ips = Vec::from_iter(address.map(|address| json!({"ip_address": address})));
         self.prepare(Method::Post, &path_of(id, "/os-interface"))
-            .body(json!({"interfaceAttachment": {"net_id": network.as_str()}}))
+            .body(json!({"interfaceAttachment": {"net_id": network.as_str(), "fixed_ips": fixed_ips}}))
             .returning_nothing()
+    }
+
+    /// Replaces a server's tags.
+    pub fn set_server_tags(&self, id: &IdOf<Server>, tags: &[&str]) -> Call<'_, ()> {
+        self.prepare(Method::Put, &path_of(id, "/tags")).body(json!({"tags": tags})).returning_nothing()
+    }
+
+    /// Replaces a server's description.
+    pub fn describe_server(&self, id: &IdOf<Server>, description: Option<&str>) -> Call<'_, ()> {
+        let body = json!({"server": {"description": description}});
+        self.prepare(Method::Put, &path_of(id, "")).body(body).returning_nothing()
     }
 
     /// Takes a port from a server. One that was made for the server is deleted.

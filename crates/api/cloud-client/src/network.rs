@@ -16,8 +16,21 @@ use cloud_api::object::Object;
 use cloud_api::{IdOf, Json};
 use http_core::Method;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
+
+/// A network to create on a physical one.
+pub struct LanSpec<'a> {
+    pub name: &'a str,
+    pub physical_network: &'a str,
+    /// Without one, its packets have no tag.
+    pub vlan: Option<i64>,
+    /// All projects may use it.
+    pub is_shared: bool,
+    /// Its ports have security groups, and pass only the addresses that the cloud has given them.
+    pub has_port_security: bool,
+}
 
 /// A subnet to create. Ranges and addresses that a user has typed stay text, so the cloud judges them.
 #[derive(Default)]
@@ -118,6 +131,24 @@ impl Api {
             "name": name, "router:external": true,
             "provider:network_type": "flat", "provider:physical_network": physical_network,
         }))
+    }
+
+    /// Makes a network that is a physical one, or a VLAN of it.
+    pub fn create_lan(&self, lan: &LanSpec<'_>) -> Call<'_, IdOf<Network>> {
+        self.create(without_nulls(json!({
+            "name": lan.name, "shared": lan.is_shared, "port_security_enabled": lan.has_port_security,
+            "provider:network_type": if lan.vlan.is_some() { "vlan" } else { "flat" },
+            "provider:physical_network": lan.physical_network, "provider:segmentation_id": lan.vlan,
+        })))
+    }
+
+    /// The names of the physical networks that any host is plugged into.
+    pub fn physical_networks(&self) -> Call<'_, BTreeSet<String>> {
+        self.prepare(Method::Get, "/network/v2.0/agents").within("agents").decoded_by(|agents, _| {
+            let bridges =
+                agents.as_array().into_iter().flatten().map(|it| &it["configurations"]["bridge_mappings"]);
+            Ok(bridges.filter_map(Json::as_object).flat_map(|bridges| bridges.keys().cloned()).collect())
+        })
     }
 
     /// Offers VLAN ids of a physical network to the networks of all projects.

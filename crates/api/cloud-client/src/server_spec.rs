@@ -14,6 +14,7 @@ use cloud_api::{Decode, IdOf, Json};
 use http_core::Method;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// One server to create, or several equal ones.
 pub struct ServerSpec<'a> {
@@ -46,6 +47,10 @@ pub struct ServerSpec<'a> {
     pub group: Option<&'a str>,
     /// It does not get its flavor's ephemeral disk.
     pub skips_ephemeral_disk: bool,
+    /// Properties of hardware that count more than its image's. They and its CDs need format level 5.
+    pub hardware: BTreeMap<&'a str, &'a str>,
+    /// Its CD drives, each with its image or empty.
+    pub cds: Vec<Option<IdOf<Image>>>,
     /// The cloud makes so many, or none.
     pub count: u64,
 }
@@ -56,6 +61,8 @@ pub enum ServerDisks {
     Image(IdOf<Image>),
     /// A new volume, which is deleted with the server.
     NewVolume { image: IdOf<Image>, size_gib: u64 },
+    /// The same without content, to install a system on.
+    BlankVolume { size_gib: u64 },
     /// The first of these volumes. It has the others, too.
     Volumes(Vec<VolumeMapping>),
     /// New volumes, which the firmware tries in turn. They are deleted with the server.
@@ -97,6 +104,8 @@ pub struct VolumeMapping {
 pub enum Nic {
     /// A new port in this network.
     Network(IdOf<Network>),
+    /// The same with this address.
+    Address(IdOf<Network>, IpAddr),
     Port(IdOf<Port>),
 }
 
@@ -104,6 +113,7 @@ impl Nic {
     fn fields(&self) -> Json {
         match self {
             Nic::Network(id) => json!({"uuid": id.as_str()}),
+            Nic::Address(id, address) => json!({"uuid": id.as_str(), "fixed_ip": address}),
             Nic::Port(id) => json!({"port": id.as_str()}),
         }
     }
@@ -147,6 +157,8 @@ impl<'a> ServerSpec<'a> {
             availability_zone: None,
             group: None,
             skips_ephemeral_disk: false,
+            hardware: BTreeMap::new(),
+            cds: Vec::new(),
             count: 1,
         }
     }
@@ -173,12 +185,25 @@ impl<'a> ServerSpec<'a> {
         if self.skips_ephemeral_disk {
             fields["loligo:no_ephemeral_disk"] = true.into();
         }
+        if !self.hardware.is_empty() {
+            fields["loligo:hardware"] = json!(self.hardware);
+        }
+        if !self.cds.is_empty() {
+            let cd = |image: &Option<IdOf<Image>>| json!({"image_id": image.as_ref().map(IdOf::as_str)});
+            fields["loligo:cds"] = self.cds.iter().map(cd).collect();
+        }
 
         match &self.disks {
             ServerDisks::Image(image) => fields["imageRef"] = image.as_str().into(),
             ServerDisks::NewVolume { image, size_gib } => {
                 fields["block_device_mapping_v2"] = json!([{
                     "uuid": image.as_str(), "source_type": "image", "destination_type": "volume",
+                    "boot_index": 0, "volume_size": size_gib, "delete_on_termination": true,
+                }]);
+            }
+            ServerDisks::BlankVolume { size_gib } => {
+                fields["block_device_mapping_v2"] = json!([{
+                    "source_type": "blank", "destination_type": "volume",
                     "boot_index": 0, "volume_size": size_gib, "delete_on_termination": true,
                 }]);
             }

@@ -49,10 +49,10 @@ pub use operator::metrics::GAUGES;
 pub use pci::offers::{PciCommand, PciListing, PciStatus, PciTerms};
 pub use resources::public_keys;
 pub use servers::adopt;
-pub use snapshots::snapshot_steps::follow_guests;
 pub use versions::Alias;
 
 use actions::tasks;
+use cloud_state::compute::Hosts;
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobOutcome, JobUpdate};
 use cloud_state::{Service, State};
@@ -60,6 +60,12 @@ use hosts::fence;
 use http_core::Form;
 use snapshots::{restores, snapshot_steps};
 use types::Utime;
+
+/// Leads on the steps that wait for a guest or for another server. The leader calls this after each event.
+pub fn follow_guests(state: &mut State, hosts: &Hosts, now: Utime) {
+    snapshot_steps::follow_guests(state, hosts, now);
+    servers::clones::follow(state, now.into());
+}
 
 fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
     let mut update = tasks::jobs(state, changes);

@@ -191,6 +191,33 @@ pub fn reserve(
     Ok((disk.volume, disk.attachment))
 }
 
+/// Makes a volume for a server of a snapshot that is still being taken. It goes with the server.
+pub fn copy_volume(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    server: &Server,
+    snapshot: &str,
+    target: &str,
+) -> Result<Source, Fault> {
+    let spec = volume::VolumeSpec {
+        name: Some(format!("{:.240}-{target}", server.name)),
+        snapshot: Some(snapshot.to_owned()),
+        awaits_snapshot: true,
+        ..volume::VolumeSpec::default()
+    };
+
+    let disk = volume::create_for(ctx, state, spec, &server.id, Some(&format!("/dev/{target}")))?;
+    Ok(Source::Volume { volume: disk.volume, attachment: disk.attachment, dies: true })
+}
+
+/// Makes a new server's own new volume bootable, and changes the properties that it has of its image.
+pub fn prepare_root_volume(state: &mut State, id: &str, change: impl FnOnce(&mut BTreeMap<String, String>)) {
+    let Some(mut volume) = state.volume.volumes.get(id).map(Owned::for_cloud) else { return };
+    volume.bootable = true;
+    change(&mut volume.image_metadata);
+    state.volume.save(volume);
+}
+
 fn check_shared(ctx: &Ctx<'_>, state: &State, volume: &str) -> Result<(), Fault> {
     if is_shared(state, volume) && !ctx.is_from(60) {
         let message = "Multiattach volumes are only supported starting with compute API version 2.60.";
@@ -306,6 +333,32 @@ pub fn ports_for(
 
     name_ports(ctx, state, s);
     Ok(nics)
+}
+
+/// Gives a clone a new port for each card of its source: in the same network, with the same filters and
+/// limits.
+pub fn ports_like(ctx: &Ctx<'_>, state: &mut State, clone: &Server, nics: &[Nic]) -> Result<Vec<Nic>, Fault> {
+    let mut new_nics = Vec::new();
+    for nic in nics {
+        let Some(original) = state.network.ports.get(&nic.port).map(Owned::for_cloud) else { continue };
+
+        // Whoever has turned the filters off did that for one port.
+        let groups = match original.security {
+            true => original.groups.clone(),
+            false => network::groups_of(ctx, state, &clone.project, &[])?,
+        };
+        let request = network::NetworkRequest::Network(original.network.clone(), None);
+        let id = network::plug(ctx, state, &clone.project, &clone.id, &request, &groups)?;
+
+        if let Some(mut port) = state.network.ports.get(&id).map(Owned::for_cloud) {
+            port.qos_policy.clone_from(&original.qos_policy);
+            state.network.ports.put(port);
+        }
+        new_nics.push(Nic { port: id, tag: nic.tag.clone(), plug: Plug::Coming });
+    }
+
+    name_ports(ctx, state, clone);
+    Ok(new_nics)
 }
 
 /// Refuses groups if all the new ports would be without port security: the server would be open, though its

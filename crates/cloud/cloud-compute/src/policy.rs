@@ -133,6 +133,8 @@ cloud_state::rules! {
     SNAPSHOTS_CREATE = "servers:snapshots:create", OWNER;
     SNAPSHOTS_DELETE = "servers:snapshots:delete", OWNER;
     SNAPSHOTS_ROLLBACK = "servers:snapshots:rollback", OWNER;
+    SERVERS_CHANGE_CD = "servers:change_cd", OWNER;
+    SERVERS_CLONE = "servers:clone", OWNER;
     // Others that handlers name.
     SERVER_GROUPS_DELETE = "os-server-groups:delete", OWNER;
     SERVER_GROUPS_ALL_PROJECTS = "os-server-groups:index:all_projects", ADMIN;

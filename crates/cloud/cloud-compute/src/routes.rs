@@ -6,7 +6,7 @@ use crate::input::refusal;
 use crate::migration::migration_api;
 use crate::operator::{self, level, measured, metrics, saved, steward, tls};
 use crate::resources::{flavors, groups, keys, quotas, usage};
-use crate::servers::{self, attach, create, events, history, lists};
+use crate::servers::{self, attach, cds, clones, create, events, history, lists, machine};
 use crate::snapshots::{restores, server_snapshots};
 use crate::{actions, pci, policy as rule, versions};
 use cloud_proxies::{addresses, images, networks, security_groups, volumes};
@@ -121,6 +121,12 @@ pub const ROUTES: &[Route<Entry>] = &[
         rule::SERVERS_ACTION,
         server_snapshots::roll_back
     ),
+    // What else Nova lacks about a server.
+    route!(Get, "/servers/{server_id}/hardware", rule::SERVERS, machine::show),
+    route!(Get, "/servers/{server_id}/history", rule::SERVERS, history::with_names),
+    route!(Post, "/servers/{server_id}/cds", rule::SERVERS_ACTION, cds::add),
+    route!(Put, "/servers/{server_id}/cds/{device}", rule::SERVERS_ACTION, cds::change),
+    route!(Post, "/servers/{server_id}/clone", rule::SERVERS_CREATE, clones::create),
     // TLS.
     get("/tls", rule::TLS_SHOW, tls::show),
     put("/tls", rule::TLS_UPDATE, tls::update),

@@ -171,6 +171,8 @@ pub struct VolumeSpec {
     pub image: Option<String>,
     /// The snapshot that it begins with.
     pub snapshot: Option<String>,
+    /// That snapshot may still be being taken. The volume's job waits for it.
+    pub awaits_snapshot: bool,
     /// The volume that it begins as a copy of.
     pub source: Option<String>,
     /// The backup that it begins with.
@@ -252,7 +254,8 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
 
     if let Some(id) = &spec.snapshot {
         let s = find::snapshot(ctx, state, id)?;
-        if s.status != CopyStatus::Available {
+        let is_awaited = spec.awaits_snapshot && s.status == CopyStatus::Creating;
+        if s.status != CopyStatus::Available && !is_awaited {
             return Err(Fault::bad_request(format!(
                 "Invalid snapshot: Snapshot {id} is {}.",
                 s.status.word()
@@ -391,6 +394,7 @@ pub fn create(
             None => new.image_id?,
         },
         snapshot: new.snapshot_id?,
+        awaits_snapshot: false,
         source: new.source_volid?,
         backup: new.backup_id?.filter(|_| ctx.is_from(47)),
         key: new.sealed_key.map(|key| sealed::open_key(ctx, &key)).transpose()?,
@@ -461,8 +465,9 @@ pub fn begin_delete(
     let keeps_others = all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.project != v.project);
     if is_held || !(has_status || force) || snapshots && !cascade || keeps_others {
         let message = "Invalid volume: Volume status must be available or error or error_restoring or \
-                    error_extending or error_managing and must not be migrating, attached, belong to a group, \
-                    have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";
+                    error_extending or error_managing and must not be migrating, attached, belong to a \
+                    group, have snapshots, awaiting a transfer, or be disassociated from snapshots after \
+                    volume transfer.";
         return Err(Fault::bad_request(message));
     }
 

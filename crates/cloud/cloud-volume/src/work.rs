@@ -66,6 +66,12 @@ fn of_one(state: &State, v: &Volume) -> Option<VolumeJob> {
     }
 
     let all = &state.volume;
+    if let Task::Create(Origin::Snapshot { snapshot, .. }) = task
+        && all.server_snapshots.totals(ServerSnapshotsBy::Taking(snapshot)).count > 0
+    {
+        return None;
+    }
+
     let volume = all.locate(&v.id, &v.placement)?;
     let layout = all.backend(&v.placement)?.layout;
     let key = v.encryption.clone();

@@ -91,7 +91,7 @@ pub const MACHINE: Rules = &[
 
 /// [`backup_api::saved::Drive`].
 pub const DRIVE: Rules = &[
-    (Own, &["source"]),
+    (Own, &["source", "medium"]),
     (Kept, &["device", "bus", "is_cdrom", "is_bootable", "tag", "delete_on_termination"]),
 ];
 
@@ -193,7 +193,7 @@ pub fn compare(rules: Rules, saved: &Value, present: &Value, relation: Relation)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use backup_api::saved::{Card, Drive, DriveSource, Machine, Sealed};
+    use backup_api::saved::{Card, Drive, DriveSource, Machine, Medium, Sealed};
     use cloud_api::Wire;
     use cloud_api::compute::servers::Server;
     use cloud_api::network::ports::Port;
@@ -217,6 +217,7 @@ mod tests {
             is_bootable: false,
             tag: None,
             delete_on_termination: false,
+            medium: Some(Medium::Empty),
         };
         let newest = u16::MAX;
         let mut volume = Volume::schema(newest)["properties"].clone();

@@ -3,6 +3,7 @@
 use super::fields::{
     AccessIp, Description, DiskConfig, FlavorRef, Hostname, Metadata, Name, Tags, UserData, last_segment,
 };
+use super::hardware::{CDS_MAX, Cd};
 use super::keypairs::KeyType;
 use super::servers::{Link, SecurityGroup};
 use crate::{Count, Defaulted, Flag, Ignored, Integer, Invalid, List, Minor, Omit, Parse, Text, Uuid, Wire};
@@ -55,6 +56,10 @@ request! {
         key_pair: Option<InlineKeyPair> as "loligo:key_pair",
         /// It does not get its flavor's ephemeral disk, since a volume takes that one's place.
         skips_ephemeral_disk: Defaulted<Flag> as "loligo:no_ephemeral_disk",
+        /// Properties of hardware, which count more than its image's. An empty value removes the image's.
+        hardware: Defaulted<Metadata> as "loligo:hardware",
+        /// Its CD drives. The firmware tries them after its disks.
+        cds: Defaulted<List<Cd, CDS_MAX>> as "loligo:cds",
     }
 
     /// A public key that only the new servers keep.

@@ -1,4 +1,4 @@
-//! `/servers/{server_id}/os-instance-actions`.
+//! `/servers/{server_id}/os-instance-actions`, and loligo's own `/servers/{server_id}/history`.
 
 use crate::{Flatten, Link, Omit, response};
 
@@ -42,5 +42,23 @@ response! {
 
     pub struct ActionResponse {
         action: Action as "instanceAction",
+    }
+
+    /// The newest comes first.
+    pub struct History {
+        history: Vec<HistoryEntry>,
+    }
+
+    /// An action, with the name of who asked for it. Only administrators can look users up by themselves.
+    pub struct HistoryEntry: Decode {
+        action: String,
+        started_at: String,
+        ended_at: Option<String>,
+        /// Null if the cloud or an operator's command has done it.
+        user_id: Option<String>,
+        /// Null also if that user is deleted.
+        user_name: Option<String>,
+        /// Why it has failed.
+        failure: Option<String>,
     }
 }

@@ -2,10 +2,12 @@
 
 pub mod actions;
 pub mod attachments;
+pub mod clones;
 pub mod create;
 pub mod diagnostics;
 pub mod fields;
 pub mod flavors;
+pub mod hardware;
 pub mod history;
 pub mod hosts;
 pub mod keypairs;

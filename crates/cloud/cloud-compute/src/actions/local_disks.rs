@@ -88,7 +88,7 @@ pub fn fit_blank_disks(state: &State, s: &mut Server, from: &Size, to: &Size) ->
             continue;
         }
         add(state, s, &name)?;
-        let disks = vec![NewDisk { name, from: None, bytes, packing: None, format: None, anew: true }];
+        let disks = vec![NewDisk { name, bytes, anew: true, ..NewDisk::default() }];
         formats::check_sizes(state, s, &disks)?;
         jobs.push(DiskJob::Make(disks));
     }

@@ -333,9 +333,8 @@ fn clone(name: String, from: &str, image: &ImageInfo, gib: u64) -> NewDisk {
         name,
         from: Some(from.to_owned()),
         bytes: (gib * GIB).max(image.bytes),
-        packing: None,
-        format: None,
         anew: true,
+        ..NewDisk::default()
     }
 }
 

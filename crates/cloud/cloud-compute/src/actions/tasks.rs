@@ -13,8 +13,8 @@ use crate::servers::{formats, history};
 use crate::snapshots::{frozen_images, snapshot_disks};
 use crate::{hardware, other_services};
 use cloud_state::compute::{
-    ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Plug, Server, ServerFault,
-    ServersBy, Source, Step, Task, TaskState, VmState,
+    ConsolesBy, DesiredState, Disk, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Plug, Server,
+    ServerFault, ServersBy, Source, Step, Task, TaskState, VmState,
 };
 use cloud_state::feed::Changes;
 use cloud_state::holders::{self, Action};
@@ -153,12 +153,21 @@ fn enter(state: &mut State, mut server: Server, now: Timestamp) {
                 break;
             }
 
+            Step::Medium { disk, medium } => {
+                server.hardware.media.insert(disk, medium);
+                if server.host.is_some() {
+                    server.desired.number += 1;
+                    break;
+                }
+            }
+
             // Others find these in the stored server, and end them.
             Step::Disks(_)
             | Step::Volumes
             | Step::Image(_)
             | Step::Migration
             | Step::AwaitRestore
+            | Step::AwaitSnapshot
             | Step::Snapshot { .. }
             | Step::FrozenImage(_) => break,
 
@@ -175,6 +184,9 @@ fn enter(state: &mut State, mut server: Server, now: Timestamp) {
             }
             Step::Rotate { project, backup_type, keep } => {
                 other_services::rotate_backups(state, now, &server, &project, &backup_type, keep);
+            }
+            Step::ReleaseCd { disk, name } => {
+                hardware::media::release_volume(state, now, &mut server, &disk, name)
             }
             Step::Rescue(disk) => server.rescue = disk,
             Step::Leave => {
@@ -339,6 +351,8 @@ pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
 
     let is_harmless = match task.steps[..] {
         [(_, Step::Image(_))] | [(_, Step::Image(_)), (_, Step::Rotate { .. })] => true,
+        // At worst the drive is empty.
+        [(TaskState::ChangingCd, _), ..] => true,
         // (The host's report alone leads to these states.)
         [(_, Step::Host(_) | Step::Restart { .. })] => {
             s.vm_state.is_plain()
@@ -412,10 +426,16 @@ fn ready(state: &State, s: &Server) -> Result<bool, String> {
     }
 }
 
+/// False for an empty CD drive of the server's own.
+pub fn has_image(s: &Server, d: &Disk) -> bool {
+    d.volume().is_some() || !s.hardware.is_empty(&d.id)
+}
+
 /// All images that a server's guest may have open, each with true if others may have it, too. A gateway, not
 /// the guest, opens one that is attached by iSCSI.
 pub fn images(state: &State, s: &Server) -> Vec<(Location, bool)> {
-    let disks = s.disks.iter().filter(|d| !other_services::is_exported(state, d)).filter_map(|d| {
+    let disks = s.disks.iter().filter(|d| !other_services::is_exported(state, d) && has_image(s, d));
+    let disks = disks.filter_map(|d| {
         Some((
             other_services::location(state, d)?,
             d.volume().is_some_and(|id| other_services::is_shared(state, id)),

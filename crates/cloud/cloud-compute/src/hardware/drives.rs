@@ -22,6 +22,11 @@ fn bus(profile: &Profile, drive: Drive) -> Bus {
     drive.bus.unwrap_or(if drive.cdrom { profile.cdrom_bus } else { profile.disk_bus })
 }
 
+/// The bus that a disk is on.
+pub fn bus_of(s: &Server, d: &Disk) -> Bus {
+    bus(&s.hardware.profile, drive(s, d))
+}
+
 /// True if a disk needs a SCSI controller.
 pub fn has_scsi(s: &Server) -> bool {
     s.disks.iter().any(|d| bus(&s.hardware.profile, drive(s, d)) == Bus::Scsi)
@@ -176,6 +181,8 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
             (volume.clone(), Some(volume.clone()), backend.and_then(|b| b.secret_uuid.as_ref()), options)
         }
     };
+
+    let options = DiskOptions { is_empty: s.hardware.is_empty(&d.id), ..options };
 
     // A server whose volume has no backend is in error, and no host can open this name.
     let at = other_services::location(state, d);

@@ -3,11 +3,13 @@
 //! Each checks only the settings that it brings. So a flavor that an earlier release accepted does not keep
 //! its servers from being rebuilt.
 
+use super::choices::Choices;
+use super::media::{self, is_iso};
 use super::settings::{Owner, Settings};
 use super::{drives, profile};
 use crate::other_services;
 use crate::servers::mapping::Mapping;
-use cloud_state::compute::hardware::{Bus, Drive, Profile, Properties, Rescue};
+use cloud_state::compute::hardware::{Bus, Drive, Medium, Profile, Properties, Rescue};
 use cloud_state::compute::{Disk, DiskJob, NewDisk, Plug, Server, Source, Step, TaskState};
 use cloud_state::{Ctx, State};
 use host_state::Power;
@@ -20,10 +22,6 @@ type Steps = Vec<(TaskState, Step)>;
 /// The image of the pool `vms` with the ISO that a server was made of.
 pub fn iso_name(s: &Server) -> String {
     format!("{}_disk.iso", s.id)
-}
-
-fn is_iso(image: &Properties) -> bool {
-    image.get("disk_format").is_some_and(|format| format == "iso")
 }
 
 fn has_uefi(machine: &Hardware) -> bool {
@@ -87,6 +85,7 @@ pub fn create(
     state: &mut State,
     s: &mut Server,
     mappings: &[Mapping],
+    choices: &Choices,
     steps: &mut Steps,
 ) -> Result<(), Fault> {
     if state.level() < CloudLevel::V2 {
@@ -94,12 +93,14 @@ pub fn create(
     }
     profile::check_flavor(&s.size.specs)?;
 
-    let (image, bytes) = match (&s.image, s.disks.first().and_then(Disk::volume)) {
+    let (mut image, bytes) = match (&s.image, s.disks.first().and_then(Disk::volume)) {
         (_, Some(volume)) => (other_services::volume_image(state, volume), 0),
         (Some(id), None) => other_services::boot_image(ctx, state, id)?,
         (None, None) => (Properties::new(), 0),
     };
+    image.extend(choices.settings.clone());
     take_image(s, &image)?;
+    choices.remember(state, s, mappings.first());
 
     let mut iso_bus = None;
     for (n, (m, d)) in mappings.iter().zip(&s.disks).enumerate() {
@@ -115,10 +116,18 @@ pub fn create(
     if let Some(bus) = iso_bus {
         insert_iso(s, steps, bytes, bus);
     }
+    choices.add_cds(s, steps)?;
 
     resolve(state, s)?;
     drives::assign_targets(state, s, false)?;
     s.disks.iter().try_for_each(|d| drives::check_volume(state, s, d))
+}
+
+/// Gives a server whose guest is off a further, empty CD drive. Returns the id of its disk.
+pub fn add_cd_drive(state: &mut State, s: &mut Server) -> Result<String, Fault> {
+    let name = media::add_drive(s, Medium::Empty)?;
+    drives::assign_targets(state, s, true)?;
+    Ok(name)
 }
 
 /// Gives an imported server its hardware. A disk's name may tell another bus than the usual one.
@@ -162,6 +171,7 @@ pub fn rebuild(
     let task_state = steps[0].0;
     let iso = iso_name(s);
     let old_iso = s.hardware.drives.remove(&iso);
+    s.hardware.media.remove(&iso);
     s.disks.retain(|d| d.id != iso);
 
     let root = s.hardware.drives.entry(s.disks[0].id.clone()).or_default();

@@ -140,6 +140,10 @@ impl Owner {
         keys.filter(|(known, _)| !known.is_empty()).find(|(known, _)| *known == key)
     }
 
+    pub fn knows(self, key: &str) -> bool {
+        self.setting(key).is_some()
+    }
+
     /// Refuses the first setting that would not be obeyed. An empty value is no setting.
     pub fn check(self, properties: &Properties) -> Result<(), Fault> {
         let owner = if self == Owner::Image { "image property" } else { "flavor's extra spec" };

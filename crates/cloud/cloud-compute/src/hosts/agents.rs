@@ -13,7 +13,8 @@ use crate::migration::live_migration;
 use crate::other_services;
 use cloud_api::Created;
 use cloud_api::compute::operator::{Agent, AgentResponse, NewAgent};
-use cloud_state::compute::{Host, HostFaultKind, Leftover, Plug, Reserved, Server, Step, VmState};
+use cloud_state::compute::hardware::Medium;
+use cloud_state::compute::{Disk, Host, HostFaultKind, Leftover, Plug, Reserved, Server, Step, VmState};
 use cloud_state::{Ctx, Halt, Owned, Reply, State, Timestamp};
 use data_encoding::HEXLOWER;
 use host_state::{AgentReport, Guest, ObservedServer, Power};
@@ -315,6 +316,18 @@ fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &
         server.desired.number += 1;
         server.desired.power = Power::Off;
         server.desired.is_suspended = false;
+    }
+
+    if let Some(Step::Medium { disk, medium }) = server.step() {
+        // A host knows a disk by its volume.
+        let id = server.disks.iter().find(|d| d.id == *disk).and_then(Disk::volume).unwrap_or(disk);
+        let has_cd = report.devices.iter().any(|device| device == id);
+
+        return match is_current {
+            true if has_cd == (*medium != Medium::Empty) => tasks::advance(state, server, now),
+            true => tasks::record_error(state, server, now, report.last_error.as_deref(), report.tries),
+            false => state.compute.save(server),
+        };
     }
 
     let waits_for_host =

@@ -73,6 +73,10 @@ fn saved_drive(server: &Server, disk: &Disk) -> saved::Drive {
         is_bootable: bootable,
         tag: tag.clone(),
         delete_on_termination: matches!(source, Source::Volume { dies: true, .. }),
+        medium: server.hardware.media.get(&disk.id).map(|_| match tasks::has_image(server, disk) {
+            true => saved::Medium::Loaded,
+            false => saved::Medium::Empty,
+        }),
     }
 }
 
@@ -196,6 +200,7 @@ fn machine_of(ctx: &Ctx<'_>, state: &State, server: &Server) -> Machine {
         image: settings,
         profile,
         drives: _,
+        media: _,
         before_resize: _,
         rescue: _,
         is_resized_live: _,
@@ -289,8 +294,16 @@ fn arrange_disks(server: &mut Server, drives: &[saved::Drive]) -> Result<(), Fau
     let mut disks: Vec<Disk> = Vec::new();
 
     for drive in drives {
-        let saved::Drive { source, device, bus, is_cdrom, is_bootable, tag, delete_on_termination: _ } =
-            drive;
+        let saved::Drive {
+            source,
+            device,
+            bus,
+            is_cdrom,
+            is_bootable,
+            tag,
+            delete_on_termination: _,
+            medium: _,
+        } = drive;
         let Some(index) = others.iter().position(|disk| drive_source(server, disk) == *source) else {
             continue;
         };

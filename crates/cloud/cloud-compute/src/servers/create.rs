@@ -9,6 +9,7 @@ use super::{formats, history, image_volumes, view};
 use crate::actions::tasks::{self, Steps};
 use crate::common::{self, links};
 use crate::guests::guest;
+use crate::hardware::Choices;
 use crate::hosts::hypervisors;
 use crate::hosts::scheduler::{RequestSpec, select_host};
 use crate::other_services::{self, ImageInfo, VolumeRequest, VolumeSource};
@@ -42,6 +43,7 @@ struct Plan {
     size: Size,
     image: Option<(String, ImageInfo)>,
     disks: Vec<Mapping>,
+    hardware: Choices,
     networks: Networks,
     groups: Vec<String>,
     need: RequestSpec,
@@ -231,6 +233,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
         return Err(Fault::forbidden(message).into());
     }
 
+    let hardware = Choices::of(ctx, state, &request, &size, disks.first())?;
     let (need, group) = need(ctx, state, &request, hints, &size)?;
     let security_groups = request.security_groups.into_iter().filter_map(|group| group.name).collect();
 
@@ -307,6 +310,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
         size,
         image,
         disks,
+        hardware,
         networks: request.networks,
         groups: security_groups,
         need,
@@ -416,7 +420,7 @@ fn local_disk(plan: &Plan, mapping: &Mapping, name: &str, is_root: bool) -> NewD
     };
 
     let bytes = requested_bytes.max(image_bytes);
-    NewDisk { name: name.to_owned(), from, bytes, packing: None, format: None, anew: false }
+    NewDisk { name: name.to_owned(), from, bytes, ..NewDisk::default() }
 }
 
 /// Reserves a volume for a server. Unless the mapping names an existing one, it is created first.
@@ -501,7 +505,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     eligibility::note_hints(state, &server, &plan.hinted);
 
     let mut steps = disks(ctx, state, plan, &mut server)?;
-    crate::hardware::create(ctx, state, &mut server, &plan.disks, &mut steps)?;
+    crate::hardware::create(ctx, state, &mut server, &plan.disks, &plan.hardware, &mut steps)?;
     other_services::bind(state, now, &server);
 
     // The host learns of the server only with this last step, when all its disks exist.

@@ -134,6 +134,23 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Actions>, Halt>
     Ok(Success::new(api::Actions { actions, links: query::next_link(ctx, &cut, |a| &a.request) }))
 }
 
+/// `GET /servers/{server_id}/history`.
+pub fn with_names(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::History>, Halt> {
+    let prefix = format!("{}/", common::find(ctx, state)?.id);
+    let entry = |action: &Action| api::HistoryEntry {
+        action: action.action.clone(),
+        started_at: action.begun.micros(),
+        ended_at: action.ended.map(Timestamp::micros),
+        user_id: Some(action.user.clone()).filter(|id| !id.is_empty()),
+        user_name: state.identity.users.get(&action.user).map(|user| user.name.clone()),
+        failure: action.failed.clone(),
+    };
+
+    let mut history = Vec::from_iter(state.compute.actions.starting(&prefix).map(entry));
+    history.reverse();
+    Ok(Success::new(api::History { history }))
+}
+
 /// `GET /servers/{server_id}/os-instance-actions/{request_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ActionResponse>, Halt> {
     let s = find(ctx, state)?;

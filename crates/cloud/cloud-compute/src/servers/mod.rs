@@ -4,9 +4,12 @@
 //!   `formats`: the file systems of local disks. `adopt`: servers of another cloud.
 //! - `view`, `lists`: how clients see them. `filters`: what a list is asked for. `history`: their past.
 //! - `attach`: their volumes and ports. `events`: what other services may tell of them.
+//! - `machine`: their hardware as clients see it. `cds`: their CD drives. `clones`: their copies.
 
 pub mod adopt;
 pub mod attach;
+pub mod cds;
+pub mod clones;
 pub mod create;
 pub mod events;
 pub mod filters;
@@ -14,6 +17,7 @@ pub mod formats;
 pub mod history;
 pub mod image_volumes;
 pub mod lists;
+pub mod machine;
 pub mod mapping;
 pub mod view;
 

@@ -5,10 +5,11 @@
 use super::restores;
 use super::snapshot_disks::{self, id_of, snapshots_of};
 use crate::actions::action_steps::{begin, check};
-use crate::actions::tasks::Steps;
+use crate::actions::tasks::{self, Steps};
 use crate::common::{check_lock, find};
 use crate::input::Body;
 use crate::operator::steward;
+use crate::servers::history;
 use crate::{hardware, other_services, policy as rule};
 use cloud_api::compute::snapshots as api;
 use cloud_api::{Accepted, Success};
@@ -16,7 +17,7 @@ use cloud_state::compute::{Disk, Server, Step, TaskState, VmState};
 use cloud_state::holders::{self, Action};
 use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Freeze, Prepare, Remove, Take, Thaw};
 use cloud_state::volume::{HeldDisk, ServerSnapshot, ServerSnapshotStatus, SnapshotDisk};
-use cloud_state::{Ctx, Halt, State, Timestamp, ToChange};
+use cloud_state::{Ctx, Halt, Owned, State, Timestamp, ToChange};
 use host_state::Power;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -81,6 +82,10 @@ fn find_snapshot<'s>(ctx: &Ctx<'_>, state: &'s State, server: &Server) -> Result
 /// Refuses a server that cannot begin work on a snapshot now.
 fn check_server(ctx: &Ctx<'_>, state: &State, server: &Server, action: &str) -> Result<(), Fault> {
     check_lock(ctx, server)?;
+    check_idle(state, server, action)
+}
+
+fn check_idle(state: &State, server: &Server, action: &str) -> Result<(), Fault> {
     check(server, action, STATES)?;
     restores::check_not_imported(state, "server", &server.id)?;
 
@@ -119,13 +124,14 @@ fn add_disks(
     state: &mut State,
     server: &Server,
     name: &str,
+    excluded: &[String],
 ) -> Result<Vec<SnapshotDisk>, Fault> {
     // An administrator may have attached a volume of another project. That is not the owner's to roll back.
     let is_foreign = |id: &str| state.volume.volumes.get(id).is_some_and(|v| v.project != server.project);
     let own = snapshot_disks::writable(state, server).filter(|disk| !disk.volume().is_some_and(is_foreign));
 
     let mut disks = Vec::new();
-    for disk in own.cloned().collect::<Vec<_>>() {
+    for disk in own.filter(|disk| !excluded.contains(&disk.target)).cloned().collect::<Vec<_>>() {
         let mut volume_snapshot = None;
         if let Some(volume) = disk.volume() {
             let name = format!("{name:.120} of {:.120}", server.name);
@@ -155,17 +161,24 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, Body(new): Body<api::NewServerSn
         return Err(Fault::forbidden(message).into());
     }
 
-    let stages: &[SnapshotStage] = if steward::can_freeze(&server) {
-        &[Freeze, Take, Thaw]
-    } else {
-        hardware::check_snapshot(&server)?;
-        &[Take]
-    };
+    let snapshot = new_snapshot(ctx, state, &server, new, &[])?;
+    let response = api::ServerSnapshotResponse { snapshot: view(state, &server, &snapshot) };
 
-    let snapshot = ServerSnapshot {
+    begin_taking(ctx, state, server, snapshot, "create_snapshot")?;
+    Ok(Accepted::new(response))
+}
+
+fn new_snapshot(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    server: &Server,
+    new: api::NewServerSnapshot,
+    excluded: &[String],
+) -> Result<ServerSnapshot, Fault> {
+    Ok(ServerSnapshot {
         id: ctx.new_uuid(),
         server: server.id.clone(),
-        disks: add_disks(ctx, state, &server, &new.name)?,
+        disks: add_disks(ctx, state, server, &new.name, excluded)?,
         name: new.name,
         description: new.description,
         status: ServerSnapshotStatus::Creating,
@@ -174,14 +187,93 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, Body(new): Body<api::NewServerSn
         frozen: 0,
         held: Vec::new(),
         rolled_back: None,
+        for_clone: None,
+    })
+}
+
+fn begin_taking(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    server: Server,
+    snapshot: ServerSnapshot,
+    action: &str,
+) -> Result<(), Fault> {
+    let stages: &[SnapshotStage] = if steward::can_freeze(&server) {
+        &[Freeze, Take, Thaw]
+    } else {
+        hardware::check_snapshot(&server)?;
+        &[Take]
     };
-    let response = api::ServerSnapshotResponse { snapshot: view(state, &server, &snapshot) };
 
     let steps = steps(TaskState::Snapshotting, &snapshot, stages);
     let then = server.vm_state;
     state.volume.server_snapshots.put(snapshot);
-    begin(ctx, state, server, "create_snapshot", steps, Some(then));
-    Ok(Accepted::new(response))
+    begin(ctx, state, server, action, steps, Some(then));
+    Ok(())
+}
+
+/// Begins the snapshot of which a clone's disks are made. A lock does not forbid it, since nothing changes.
+pub fn begin_for_clone(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    source: Server,
+    clone: &Server,
+    excluded: &[String],
+) -> Result<ServerSnapshot, Fault> {
+    check_idle(state, &source, "clone")?;
+
+    let new = api::NewServerSnapshot {
+        name: format!("for the clone {:.80} ({:.8})", clone.name, clone.id),
+        description: Some("It goes by itself when that clone has its disks, or is deleted.".into()),
+    };
+    let snapshot = new_snapshot(ctx, state, &source, new, excluded)?;
+    let snapshot = ServerSnapshot { for_clone: Some(clone.id.clone()), ..snapshot };
+
+    begin_taking(ctx, state, source, snapshot.clone(), "clone")?;
+    Ok(snapshot)
+}
+
+/// True while a clone may still read the snapshot that was taken for it.
+fn serves_clone(state: &State, snapshot: &ServerSnapshot) -> bool {
+    let clone = snapshot.for_clone.as_ref().and_then(|id| state.compute.servers.get(id));
+    let task = clone.filter(|clone| !clone.is_going()).and_then(|clone| clone.task.as_ref());
+    let makes_disks = |(task_state, _): &(TaskState, Step)| *task_state == TaskState::BlockDeviceMapping;
+
+    snapshot.status != ServerSnapshotStatus::Error
+        && task.is_some_and(|task| task.steps.iter().any(makes_disks))
+}
+
+/// Begins to delete a clone's snapshot, once the clone has no use for it and the source is idle.
+pub fn delete_if_served(state: &mut State, now: Timestamp, snapshot: ServerSnapshot) {
+    let source = state.compute.servers.get(&snapshot.server).filter(|_| !serves_clone(state, &snapshot));
+    let source = source.filter(|source| check_idle(state, source, "delete_snapshot").is_ok());
+
+    if let Some(source) = source.map(Owned::for_cloud) {
+        begin_deleting(state, now, source, snapshot, String::new());
+    }
+}
+
+fn begin_deleting(
+    state: &mut State,
+    now: Timestamp,
+    server: Server,
+    snapshot: ServerSnapshot,
+    action: String,
+) {
+    snapshot_disks::delete_volume_snapshots(state, now, &server, &snapshot);
+
+    let has_own_disks = snapshot.disks.iter().any(|disk| disk.volume_snapshot.is_none());
+    let steps = steps(TaskState::DeletingSnapshot, &snapshot, if has_own_disks { &[Remove] } else { &[] });
+    if has_own_disks {
+        // If this fails, the snapshot is one like any other, which its user sees and deletes.
+        let status = ServerSnapshotStatus::Deleting;
+        state.volume.server_snapshots.put(ServerSnapshot { status, why: None, for_clone: None, ..snapshot });
+    } else {
+        state.volume.server_snapshots.remove(&snapshot.id);
+    }
+
+    let then = server.vm_state;
+    tasks::begin(state, server, now, steps, Some(then), action);
 }
 
 /// `DELETE /servers/{server_id}/snapshots/{snapshot_id}`.
@@ -189,19 +281,14 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let server = find(ctx, state)?.to_change(ctx, rule::SNAPSHOTS_DELETE)?;
     let snapshot = find_snapshot(ctx, state, &server)?.clone();
     check_server(ctx, state, &server, "delete_snapshot")?;
-    snapshot_disks::delete_volume_snapshots(state, ctx.now.into(), &server, &snapshot);
-
-    let has_own_disks = snapshot.disks.iter().any(|disk| disk.volume_snapshot.is_none());
-    let steps = steps(TaskState::DeletingSnapshot, &snapshot, if has_own_disks { &[Remove] } else { &[] });
-    if has_own_disks {
-        let status = ServerSnapshotStatus::Deleting;
-        state.volume.server_snapshots.put(ServerSnapshot { status, why: None, ..snapshot });
-    } else {
-        state.volume.server_snapshots.remove(&snapshot.id);
+    if serves_clone(state, &snapshot) {
+        return Err(
+            Fault::conflict("A clone is being made of the snapshot. Delete the clone instead.").into()
+        );
     }
 
-    let then = server.vm_state;
-    begin(ctx, state, server, "delete_snapshot", steps, Some(then));
+    let action = history::begin(ctx, state, &server, "delete_snapshot");
+    begin_deleting(state, ctx.now.into(), server, snapshot, action);
     Ok(Accepted::EMPTY)
 }
 

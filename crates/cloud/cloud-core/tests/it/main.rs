@@ -54,6 +54,7 @@ mod restores;
 mod rights;
 mod routes;
 mod scoped_roles;
+mod server_machines;
 mod server_requests;
 mod server_snapshots;
 mod settling;

@@ -56,6 +56,8 @@ fn the_requests_for_all_other_routes_find_their_resources() {
         "/operator/restores/k/swap",
         "$servers/snapshots/$snapshots",
         "$servers/snapshots/$snapshots/rollback",
+        "$servers/cds",
+        "$servers/cds/k",
         "/tls/cas",
         "/port_forwardings/k",
         "/os-console-auth-tokens/k",

@@ -34,13 +34,25 @@ impl FileSystem {
     }
 }
 
-/// An image of the pool `vms` that shall be there.
+/// An image of the pool `vms`, as a snapshot of its server has it.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct DiskSnapshot {
+    pub disk: String,
+    /// The id of the server's snapshot.
+    pub snapshot: String,
+}
+
+/// An image of the pool `vms` that shall be there.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewDisk {
     /// `<server>_disk`, `<server>_disk.swap`.
     pub name: String,
     /// The image of the pool `images` whose snapshot `snap` it is a clone of. Without one it is empty.
     pub from: Option<String>,
+    /// In place of `from`: it begins as this snapshot of another server's disk, and has its size. From format
+    /// level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_of: Option<DiskSnapshot>,
     /// The format of that image's file, if the disk must be unpacked from it. Records have none: it is looked
     /// up when the job is issued.
     pub packing: Option<String>,

@@ -47,6 +47,17 @@ pub struct Drive {
     pub bootable: bool,
 }
 
+/// What a CD drive holds. From format level 5 on.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Medium {
+    Empty,
+    /// A copy of this image, which had this name.
+    Image {
+        id: String,
+        name: String,
+    },
+}
+
 /// The hardware of a server while it is rescued.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Rescue {
@@ -65,6 +76,9 @@ pub struct ServerHardware {
     pub profile: Profile,
     /// By the disks' ids. A disk without one has the default.
     pub drives: BTreeMap<String, Drive>,
+    /// By the disks' ids. A CD drive without one holds its volume, or the ISO that the server was made of.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub media: BTreeMap<String, Medium>,
     /// The profile that a resize can go back to.
     pub before_resize: Option<Profile>,
     /// It counts while the server has a rescue disk.
@@ -75,6 +89,11 @@ pub struct ServerHardware {
 }
 
 impl ServerHardware {
+    /// True for a CD drive without a CD.
+    pub fn is_empty(&self, disk: &str) -> bool {
+        self.media.get(disk) == Some(&Medium::Empty)
+    }
+
     /// The queues of each network card.
     pub fn nic_queues(&self, is_rescued: bool) -> u32 {
         self.rescue.as_ref().filter(|_| is_rescued).map_or(&self.profile, |r| &r.profile).machine.nic.queues

@@ -4,7 +4,7 @@
 //! A client's `status` is derived from [`VmState`] and [`TaskState`].
 
 use super::disks::DiskJob;
-use super::hardware::ServerHardware;
+use super::hardware::{Medium, ServerHardware};
 use crate::index::{Amounts, Entries, IndexKey, Totals};
 use crate::owned::Owned;
 use crate::owned::{Target, owned};
@@ -79,6 +79,8 @@ types::string_enum! {
         Snapshotting = "snapshotting",
         RollingBack = "rolling_back",
         DeletingSnapshot = "deleting_snapshot",
+        /// From format level 5 on. Nova has no such task.
+        ChangingCd = "changing_cd",
         Deleting = "deleting",
     }
 }
@@ -170,6 +172,12 @@ pub enum Step {
     AwaitRestore,
     /// Work on one of its snapshots. From format level 4 on.
     Snapshot { id: String, stage: SnapshotStage },
+    /// The host gives this CD drive this medium. This and the next two are from format level 5 on.
+    Medium { disk: String, medium: Medium },
+    /// An empty CD drive lets its volume go, and becomes the own disk `name`. That takes no time.
+    ReleaseCd { disk: String, name: String },
+    /// The snapshot of its source is taken, of which a clone's disks are made.
+    AwaitSnapshot,
     /// Work around an image whose guest is frozen for it. From format level 5 on.
     FrozenImage(FrozenImage),
 }
@@ -380,6 +388,7 @@ impl Server {
             Step::Host(_) | Step::Restart { .. } => 240 + self.hardware.profile.machine.shutdown_seconds,
             // A slow disk takes 20 MiB a second.
             Step::Save | Step::Restore => 240 + self.size.ram_mib / 20,
+            Step::Medium { .. } => 120,
             Step::Volumes | Step::Image(_) => 6 * 3600,
             // It has timeouts of its own.
             Step::Migration | Step::AwaitRestore | Step::Snapshot { .. } | Step::FrozenImage(_) => {

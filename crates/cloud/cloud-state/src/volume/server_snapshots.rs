@@ -79,6 +79,10 @@ pub struct ServerSnapshot {
     pub held: Vec<HeldDisk>,
     /// When the last rollback to it succeeded.
     pub rolled_back: Option<Timestamp>,
+    /// The clone for which it was taken. The cloud deletes it when that has its disks. From format level 5
+    /// on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_clone: Option<String>,
 }
 
 impl Row for ServerSnapshot {
@@ -92,6 +96,7 @@ impl Row for ServerSnapshot {
     fn index(&self, entries: &mut Entries<ServerSnapshot>) {
         entries.add(ServerSnapshotsBy::Server(&self.server)).rank(self.created.as_micros());
         entries.extend(self.held.iter().map(|held| ServerSnapshotsBy::HeldDisk(&held.disk.id)));
+        entries.extend(self.for_clone.as_ref().map(|_| ServerSnapshotsBy::ForClones));
 
         if self.status == ServerSnapshotStatus::Creating {
             let of_volumes = self.disks.iter().filter_map(|disk| disk.volume_snapshot.as_deref());
@@ -109,6 +114,7 @@ pub enum ServerSnapshotsBy<'a> {
     HeldDisk(&'a str),
     /// The one with which this snapshot of a volume is being taken.
     Taking(&'a str),
+    ForClones,
 }
 
 impl IndexKey<ServerSnapshot> for ServerSnapshotsBy<'_> {}

@@ -2,7 +2,7 @@
 
 use super::holders::{self, Action};
 use super::overwrite::rebuild;
-use super::volumes::NewImage;
+use super::volumes::{NewImage, snap_name};
 use super::{At, Fail, Stop, build, ensure_snap, mkfs, open, remove, remove_snap, with};
 use cloud_core::Timestamp;
 use cloud_core::compute::{BEFORE_RESIZE, DiskJob, NewDisk};
@@ -56,6 +56,10 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
 async fn make(vms: &Pool<Local>, images: &Pool<Local>, disk: &NewDisk, stop: &Stop) -> Result<(), Fail> {
     let fill = async |new: &str| {
         let image = NewImage { pool: vms, name: new, bytes: disk.bytes, order: 0 };
+        if let Some(source) = &disk.copy_of {
+            return image.of_disk(&source.disk, &snap_name(&source.snapshot), stop).await;
+        }
+
         let Some(id) = &disk.from else {
             image.empty().await?;
             let Some((file_system, label)) = disk.format.clone() else { return Ok(()) };

@@ -86,6 +86,18 @@ impl<R: Host> NewImage<'_, R> {
         with(open(self.pool, name).await?, grow).await
     }
 
+    /// Makes it of a snapshot of another disk in its pool, and as large as that.
+    pub async fn of_disk(&self, disk: &str, snap: &str, stop: &Stop) -> Result<(), Fail> {
+        with(open_at(self.pool, disk, snap).await?, async |source: &Image<R>| {
+            let new = NewImage { bytes: source.size(), ..*self };
+            match is_shallow(source, DEPTH_MAX) {
+                true => new.clone_of(source, snap).await,
+                false => new.copy(source, None, stop).await,
+            }
+        })
+        .await
+    }
+
     /// Makes it of an image. `packing` is the format of a file that is not the disk itself.
     pub async fn of_image(
         &self,

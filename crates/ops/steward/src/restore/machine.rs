@@ -53,8 +53,10 @@ pub fn guess(files: &Files) -> Machine {
     let drive = |(index, device): (usize, &&str)| {
         let volume = settings["volumes"][*device]["id"].as_str();
         let name = files.manifest.disks.get(*device).map_or("", |disk| disk.image.as_str());
-        let is_iso_root = index == 0 && volume.is_some() && image["disk_format"] == "iso";
-        let is_cdrom = is_iso_root || name.ends_with("_disk.iso");
+        let is_of_iso = settings["volumes"][*device]["volume_image_metadata"]["disk_format"] == "iso";
+        // No CD is on the bus virtio.
+        let is_iso_volume = is_of_iso && (index == 0 || !device.starts_with("vd"));
+        let is_cdrom = is_iso_volume || name.ends_with("_disk.iso");
         let attached = items(&server["os-extended-volumes:volumes_attached"]);
 
         Drive {
@@ -70,6 +72,7 @@ pub fn guess(files: &Files) -> Machine {
             delete_on_termination: attached
                 .iter()
                 .any(|entry| entry["id"].as_str() == volume && entry["delete_on_termination"] == true),
+            medium: None,
         }
     };
     let disks = devices.iter().enumerate().map(drive).collect();
@@ -146,5 +149,23 @@ pub fn explain(audit: &Audit<'_>, saved_id: &str, outcome: Result<(), Fault>) {
             audit.explain(saved_id, "tpm_state", cause);
             audit.explain(saved_id, "uefi_variables", &format!("{cause} at format level 5"));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_backups_volume_of_an_iso_is_a_cd_unless_its_bus_takes_none() {
+        let of_iso = json!({"id": "v", "volume_image_metadata": {"disk_format": "iso"}});
+        let mut files = Files::default();
+        files.manifest.settings = json!({
+            "devices": ["vda", "sda", "sdb", "vdb"],
+            "volumes": {"vda": {"id": "v"}, "sda": of_iso, "sdb": {"id": "v"}, "vdb": of_iso},
+        });
+
+        let are_cds = Vec::from_iter(guess(&files).disks.iter().map(|drive| drive.is_cdrom));
+        assert_eq!(are_cds, [false, true, false, false]);
     }
 }

@@ -13,9 +13,10 @@ use crate::key_pair;
 use crate::saved::{self, SERVER_VERSION};
 use anyhow::{anyhow, bail, ensure};
 use backup::Files;
-use backup_api::saved::{DriveSource, Machine};
+use backup_api::saved::{Drive, DriveSource, Machine, Medium};
 use cloud_api::IdOf;
 use cloud_api::compute::flavors::Flavor;
+use cloud_api::compute::hardware::CDS_MAX;
 use cloud_api::compute::operator::ServerKey;
 use cloud_api::compute::servers::Server;
 use cloud_client::{Api, Error, Nic, ServerDisks, ServerSpec, VolumeMapping};
@@ -88,6 +89,10 @@ async fn find_flavor(api: &Api, saved_server: &Value) -> anyhow::Result<IdOf<Fla
     Ok(flavor.summary.id)
 }
 
+fn empty_drives(machine: &Machine) -> impl Iterator<Item = &Drive> {
+    machine.disks.iter().filter(|drive| drive.medium == Some(Medium::Empty)).take(CDS_MAX)
+}
+
 fn non_empty(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.is_empty())
 }
@@ -149,6 +154,10 @@ impl<'a> ServerPlan<'a> {
     /// Where each saved disk is now. The cloud makes some anew, under their former names.
     fn drives(&self, machine: &Machine, created: &Created) -> BTreeMap<String, DriveSource> {
         let mut drives = BTreeMap::new();
+        for (number, drive) in empty_drives(machine).enumerate() {
+            drives.insert(drive.device.clone(), DriveSource::Local(format!("_disk.cd{number}")));
+        }
+
         for drive in &machine.disks {
             if let Some(volume) = created.volumes.iter().find(|volume| volume.device == drive.device) {
                 drives.insert(drive.device.clone(), DriveSource::Volume(volume.id.clone()));
@@ -254,6 +263,7 @@ impl<'a> ServerPlan<'a> {
             access_v6: non_empty(&saved["accessIPv6"]),
             disk_config: saved["OS-DCF:diskConfig"].as_str(),
             skips_ephemeral_disk: saved["flavor"]["ephemeral"].as_u64() > Some(0),
+            cds: empty_drives(machine).map(|_| None).collect(),
             ..ServerSpec::new(&self.name, self.flavor.clone(), ServerDisks::Volumes(mappings.collect()))
         }
     }
@@ -303,8 +313,8 @@ impl<'a> ServerPlan<'a> {
 
         if saved::machine(settings)?.is_none() {
             observer.note(
-                "the backup is of release 0.5 or earlier: the order of the cards and the buses of the disks are \
-                 guessed, and a TPM and the UEFI variables begin empty",
+                "the backup is of release 0.5 or earlier: the order of the cards and the buses of the disks \
+                 are guessed, and a TPM and the UEFI variables begin empty",
             );
 
             // The cloud has put the swap disk before all volumes.

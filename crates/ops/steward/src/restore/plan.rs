@@ -2,12 +2,13 @@
 
 use super::GIB;
 use super::hold::HeldDisk;
+use super::machine;
 use super::observer::{Declined, Observer};
 use crate::Cluster;
 use crate::cloud::{self, Inventory, Resource, owner_id};
 use crate::contents::is_generated;
 use crate::other_clusters::Location;
-use crate::saved::{describe_volume, volume_label};
+use crate::saved::{self, describe_volume, volume_label};
 use anyhow::{Context, anyhow, bail, ensure};
 use backup::{Backup, Files};
 use backup_core::{Disk, Kind, Node};
@@ -297,12 +298,41 @@ impl<'a> Request<'a> {
         Ok(true)
     }
 
+    /// Leaves the drives of a whole server alone in which its user changes CDs. No guest has written to
+    /// those.
+    async fn keep_cds(
+        &self,
+        api: &Api,
+        inventory: &Inventory,
+        targets: &mut Vec<Target<'a>>,
+    ) -> anyhow::Result<()> {
+        let item = &self.backup.item;
+        let is_whole_server =
+            item.kind == Kind::Server && self.devices.is_empty() && self.new_volumes.is_empty();
+        if !is_whole_server || !inventory.servers.iter().any(|server| server.id == item.id) {
+            return Ok(());
+        }
+
+        let present = saved::read_machine(api, &item.id.as_str().into()).await?.unwrap_or_default();
+        let former =
+            saved::machine(&self.files.manifest.settings)?.unwrap_or_else(|| machine::guess(self.files));
+        let is_changed_cd = |device: &str| {
+            former.disks.iter().any(|drive| drive.device == device && drive.is_cdrom)
+                && present.disks.iter().any(|drive| drive.device == device && drive.medium.is_some())
+        };
+
+        targets.retain(|target| !is_changed_cd(&target.node.name));
+        Ok(())
+    }
+
     /// Checks all that can be checked without reading the images.
     pub async fn plan(&self, api: Option<&'a Api>) -> anyhow::Result<Plan<'a>> {
         let mut targets = self.selected()?;
         let Some(api) = api else { return Ok(Plan { api: None, targets }) };
 
         let inventory = api.inventory().await?;
+        self.keep_cds(api, &inventory, &mut targets).await?;
+
         let mut is_clouds = false;
         for target in &mut targets {
             is_clouds |= self.resolve(api, &inventory, target).await?;

@@ -1,0 +1,327 @@
+//! A server's chosen hardware, its CDs, its history with names, and its clones.
+
+use cloud_core::compute::DiskJob;
+use cloud_core::fuzz::Scene;
+use cloud_state::compute::{TpmState, UefiVariables};
+use cloud_state::jobs::{JobOutcome, JobSpec};
+use host_state::source::Credential;
+use serde_json::{Value, json};
+
+const SERVERS: &str = "/compute/v2.1/servers";
+
+#[track_caller]
+fn ok(scene: &mut Scene, line: &str) -> Value {
+    let answer = scene.call("member", line);
+    assert!(answer.status < 300, "{line}: {}", answer.value());
+    answer.value()
+}
+
+#[track_caller]
+fn refused(scene: &mut Scene, user: &str, line: &str, status: u16, words: &str) {
+    let answer = scene.call(user, line);
+    assert_eq!(answer.status, status, "{line}: {}", answer.value());
+    assert!(answer.value().to_string().contains(words), "{line}: {}", answer.value());
+}
+
+/// The host takes one step after each change.
+fn settle(scene: &mut Scene) {
+    for _ in 0..3 {
+        ok(scene, r#"PUT /network/v2.0/networks/$networks {"network":{"name":"k"}}"#);
+    }
+}
+
+fn add_iso(scene: &mut Scene, user: &str, name: &str, mut fields: Value) {
+    fields["name"] = name.into();
+    fields["disk_format"] = "iso".into();
+    fields["container_format"] = "bare".into();
+    scene.play(
+        user,
+        &format!("POST /image/v2/images {fields} => {name}\nPUT /image/v2/images/${name}/file"),
+        "$",
+    );
+}
+
+fn creation(mut fields: Value) -> String {
+    fields["name"] = "office".into();
+    fields["flavorRef"] = "$flavors".into();
+    fields["networks"] = json!([{"uuid": "$networks"}]);
+    format!("POST {SERVERS} {}", json!({"server": fields}))
+}
+
+/// `$office` has secure boot, a TPM, a blank root volume, the CD `$setup` and an empty drive.
+fn office() -> Scene {
+    let mut scene = Scene::default();
+    add_iso(&mut scene, "member", "setup", json!({"hw_machine_type": "q35", "hw_firmware_type": "uefi"}));
+    add_iso(&mut scene, "member", "drivers", json!({}));
+
+    let root =
+        json!({"source_type": "blank", "destination_type": "volume", "boot_index": 0, "volume_size": 1});
+    let fields = json!({
+        "block_device_mapping_v2": [root], "loligo:cds": [{"image_id": "$setup"}, {"image_id": null}],
+        "loligo:hardware": {"os_secure_boot": "required", "hw_tpm_version": "2.0"},
+    });
+    scene.play("member", &format!("{} => office", creation(fields)), "$");
+    settle(&mut scene);
+    scene.disk_jobs.clear();
+    scene
+}
+
+fn hardware(scene: &mut Scene, server: &str) -> Value {
+    ok(scene, &format!("GET /compute/servers/{server}/hardware"))["hardware"].take()
+}
+
+/// Each drive's device and CD.
+fn cds(scene: &mut Scene, server: &str) -> Value {
+    let hardware = hardware(scene, server);
+    let drives = hardware["disks"].as_array().unwrap().iter().filter(|disk| disk["kind"] == "cd");
+    drives.map(|drive| json!([drive["device"], drive["medium"]])).collect()
+}
+
+fn state(scene: &mut Scene, server: &str) -> Value {
+    let server = ok(scene, &format!("GET {SERVERS}/{server}"))["server"].take();
+    json!([server["status"], server["OS-EXT-STS:task_state"]])
+}
+
+fn change(device: &str, image: Option<&str>) -> String {
+    format!("PUT /compute/servers/$office/cds/{device} {}", json!({"cd": {"image_id": image}}))
+}
+
+fn cloning(source: &str, mut fields: Value) -> String {
+    fields["name"] = "twin".into();
+    format!("POST /compute/servers/{source}/clone {}", json!({"clone": fields}))
+}
+
+fn begin_clone(scene: &mut Scene, source: &str, fields: Value) -> String {
+    ok(scene, &cloning(source, fields))["server_id"].as_str().unwrap().to_owned()
+}
+
+fn snapshots(scene: &mut Scene) -> Value {
+    ok(scene, "GET /compute/servers/$servers/snapshots")["snapshots"].take()
+}
+
+#[test]
+fn a_request_chooses_hardware_beside_that_of_its_installer() {
+    let mut scene = office();
+    let shown = hardware(&mut scene, "$office");
+    assert_eq!(json!([shown["firmware"], shown["has_tpm"]]), json!(["secure_uefi", true]));
+    assert_eq!(cds(&mut scene, "$office"), json!([["sda", "setup"], ["sdb", null]]));
+    assert_eq!(state(&mut scene, "$office"), json!(["ACTIVE", null]));
+
+    // An image of the server has them, too.
+    let root = shown["disks"][0]["volume_id"].as_str().unwrap();
+    let volume = ok(&mut scene, &format!("GET /volume/v3/$project/volumes/{root}"))["volume"].take();
+    assert_eq!(volume["bootable"], "true");
+    assert_eq!(volume["volume_image_metadata"]["hw_tpm_version"], "2.0");
+    assert_eq!(volume["volume_image_metadata"]["disk_format"], Value::Null);
+}
+
+#[test]
+fn hardware_and_cds_that_cannot_be_had_are_refused() {
+    let mut scene = Scene::default();
+    add_iso(&mut scene, "stranger", "foreign", json!({}));
+
+    for (field, value, words) in [
+        ("loligo:hardware", json!({"disk_format": "iso"}), "no setting of hardware"),
+        ("loligo:hardware", json!({"hw_firmware_type": "coreboot"}), "It can be bios, uefi"),
+        ("loligo:hardware", json!({"os_secure_boot": "required"}), "hw_firmware_type=uefi"),
+        ("loligo:cds", json!([{"image_id": "$images"}]), "is no CD"),
+        ("loligo:cds", json!([{"image_id": "$foreign"}]), "unable to access"),
+        ("loligo:cds", json!([{}, {}, {}, {}, {}]), "loligo:cds"),
+    ] {
+        refused(&mut scene, "member", &creation(json!({"imageRef": "$images", field: value})), 400, words);
+    }
+
+    let mut old = Scene::at_first_level();
+    let with_drive = creation(json!({"imageRef": "$images", "loligo:cds": [{}]}));
+    refused(&mut old, "member", &with_drive, 409, "format level 5");
+    refused(&mut old, "member", &cloning("$servers", json!({})), 409, "format level 5");
+}
+
+#[test]
+fn a_cd_is_replaced_only_when_its_host_has_let_it_go() {
+    let mut scene = office();
+    scene.has_agent = false;
+    ok(&mut scene, &change("sda", Some("$drivers")));
+    assert_eq!(state(&mut scene, "$office"), json!(["ACTIVE", "changing_cd"]));
+    assert_eq!(scene.disk_jobs, []);
+    refused(&mut scene, "member", &change("sda", None), 409, "changing_cd");
+
+    scene.has_agent = true;
+    settle(&mut scene);
+    let [DiskJob::Make(made)] = &scene.disk_jobs[..] else { panic!("{:?}", scene.disk_jobs) };
+    assert_eq!(made[0].from.as_ref(), scene.names.get("$drivers"));
+    assert_eq!(cds(&mut scene, "$office"), json!([["sda", "drivers"], ["sdb", null]]));
+
+    ok(&mut scene, &change("sda", None));
+    assert!(matches!(scene.disk_jobs.last(), Some(DiskJob::Remove(_))));
+    assert_eq!(state(&mut scene, "$office"), json!(["ACTIVE", null]));
+
+    let history = ok(&mut scene, "GET /compute/servers/$office/history")["history"].take();
+    let entries =
+        history.as_array().unwrap().iter().map(|entry| json!([entry["action"], entry["user_name"]]));
+    assert_eq!(
+        entries.collect::<Value>(),
+        json!([["eject_cd", "member"], ["change_cd", "member"], ["create", "member"]])
+    );
+}
+
+#[test]
+fn a_change_that_fails_leaves_a_running_server_with_an_empty_drive() {
+    let mut scene = office();
+    scene.runs_jobs = false;
+    ok(&mut scene, &change("sda", Some("$drivers")));
+
+    let (number, _) = scene.open_jobs.iter().rfind(|(_, job)| matches!(job, JobSpec::Disks(_))).unwrap();
+    scene.end_job(*number, JobOutcome::Failed { why: "the image is gone".into(), again: false });
+    assert_eq!(state(&mut scene, "$office"), json!(["ACTIVE", null]));
+    assert_eq!(cds(&mut scene, "$office"), json!([["sda", null], ["sdb", null]]));
+    assert_eq!(
+        ok(&mut scene, "GET /compute/servers/$office/history")["history"][0]["failure"],
+        "the image is gone"
+    );
+}
+
+#[test]
+fn only_a_member_changes_a_cd_and_only_a_stopped_server_gets_a_drive() {
+    let mut scene = office();
+    refused(&mut scene, "stranger", &change("sda", None), 404, "could not be found");
+    refused(&mut scene, "reader", &change("sda", None), 403, "");
+    refused(&mut scene, "member", &change("vda", None), 404, "no CD drive vda");
+
+    let addition = r#"POST /compute/servers/$office/cds {"cd":{"image_id":"$drivers"}}"#;
+    refused(&mut scene, "member", addition, 409, "Stop it first");
+    ok(&mut scene, &format!(r#"POST {SERVERS}/$office/action {{"os-stop":null}}"#));
+    for _ in 0..2 {
+        ok(&mut scene, addition);
+        settle(&mut scene);
+    }
+    assert_eq!(cds(&mut scene, "$office")[3], json!(["sdd", "drivers"]));
+    assert_eq!(state(&mut scene, "$office"), json!(["SHUTOFF", null]));
+    refused(&mut scene, "member", addition, 403, "at most 4");
+}
+
+#[test]
+fn a_volume_that_is_ejected_stays_its_owners() {
+    let mut scene = Scene::default();
+    add_iso(&mut scene, "member", "setup", json!({}));
+    let cd = json!({
+        "source_type": "volume", "uuid": "$volumes", "device_type": "cdrom", "delete_on_termination": true,
+    });
+    let line = creation(json!({"imageRef": "$images", "block_device_mapping_v2": [cd]}));
+    scene.play("member", &format!("{line} => office"), "$");
+
+    ok(&mut scene, &change("hda", Some("$setup")));
+    settle(&mut scene);
+    assert_eq!(cds(&mut scene, "$office"), json!([["hda", "setup"]]));
+
+    ok(&mut scene, &format!("DELETE {SERVERS}/$office"));
+    let Some(DiskJob::Remove(removed)) = scene.disk_jobs.last() else { panic!("{:?}", scene.disk_jobs) };
+    assert!(removed.iter().any(|name| name.ends_with(".cd0")));
+    assert_eq!(ok(&mut scene, "GET /volume/v3/$project/volumes/$volumes")["volume"]["status"], "available");
+}
+
+#[test]
+fn a_clone_has_copies_of_all_disks_and_addresses_of_its_own() {
+    let mut scene = Scene::default();
+    let twin = begin_clone(&mut scene, "$servers", json!({}));
+    settle(&mut scene);
+    assert_eq!(state(&mut scene, &twin), json!(["SHUTOFF", null]));
+    assert_eq!(state(&mut scene, "$servers"), json!(["ACTIVE", null]));
+    assert_eq!(snapshots(&mut scene), json!([]));
+
+    let is_copy = |job: &DiskJob| match job {
+        DiskJob::Make(disks) => disks.iter().filter(|disk| disk.copy_of.is_some()).count() == 3,
+        _ => false,
+    };
+    assert!(scene.disk_jobs.iter().any(is_copy));
+    let [source, clone] = ["$servers", &twin].map(|id| hardware(&mut scene, id)["disks"].take());
+    for (of_source, of_clone) in source.as_array().unwrap().iter().zip(clone.as_array().unwrap()) {
+        assert_eq!((&of_source["device"], &of_source["kind"]), (&of_clone["device"], &of_clone["kind"]));
+        assert!(of_source["volume_id"].is_null() || of_source["volume_id"] != of_clone["volume_id"]);
+    }
+
+    let [source, clone] = ["$servers", &twin]
+        .map(|id| ok(&mut scene, &format!("GET /network/v2.0/ports?device_id={id}"))["ports"][0].take());
+    assert_eq!(
+        (&source["network_id"], &source["security_groups"]),
+        (&clone["network_id"], &clone["security_groups"])
+    );
+    assert_ne!(source["mac_address"], clone["mac_address"]);
+    assert_ne!(source["fixed_ips"][0]["ip_address"], clone["fixed_ips"][0]["ip_address"]);
+}
+
+#[test]
+fn a_clone_has_its_sources_tpm_only_on_request() {
+    let scene = office();
+    let server = scene.names["$office"].clone();
+    let mut scene = scene.with_change(|state| {
+        state.compute.tpms.put(TpmState { server: server.clone(), state: Credential("keys".into()) });
+        state.compute.uefi_variables.put(UefiVariables { server, variables: Credential("entries".into()) });
+    });
+
+    for copy_tpm in [false, true] {
+        let twin = begin_clone(&mut scene, "$office", json!({"copy_tpm": copy_tpm, "start": true}));
+        settle(&mut scene);
+        assert_eq!(scene.state().compute.tpms.get(&twin).is_some(), copy_tpm);
+        assert!(scene.state().compute.uefi_variables.get(&twin).is_some());
+        assert_eq!(cds(&mut scene, &twin), json!([["sda", "setup"], ["sdb", null]]));
+        assert_eq!(state(&mut scene, &twin), json!(["ACTIVE", null]));
+    }
+}
+
+#[test]
+fn a_clone_that_is_refused_leaves_nothing() {
+    let mut scene = Scene::default();
+    let counts = |scene: &Scene| {
+        let state = scene.state();
+        [
+            state.compute.servers.iter().count(),
+            state.volume.snapshots.iter().count(),
+            state.network.ports.iter().count(),
+        ]
+    };
+    let before = counts(&scene);
+
+    refused(&mut scene, "stranger", &cloning("$servers", json!({})), 404, "could not be found");
+    refused(&mut scene, "reader", &cloning("$servers", json!({})), 403, "");
+    refused(&mut scene, "admin", &cloning("^servers", json!({})), 409, "its source's project");
+    refused(&mut scene, "member", &cloning("$servers", json!({"exclude": ["vda"]})), 400, "without vda");
+    refused(&mut scene, "member", &cloning("$servers", json!({"exclude": ["vdz"]})), 400, "no disk vdz");
+    refused(&mut scene, "member", &cloning("$servers", json!({"copy_tpm": true})), 409, "no TPM");
+
+    scene.play("admin", r#"PUT /compute/v2.1/os-quota-sets/$project {"quota_set":{"instances":1}}"#, "");
+    refused(&mut scene, "member", &cloning("$servers", json!({})), 403, "instances");
+    assert_eq!(counts(&scene), before);
+    assert_eq!(state(&mut scene, "$servers"), json!(["ACTIVE", null]));
+}
+
+#[test]
+fn a_clone_that_fails_says_why_and_its_source_goes_on() {
+    for failing in 0..2 {
+        let mut scene = Scene::default();
+        scene.runs_jobs = false;
+        let twin = begin_clone(&mut scene, "$servers", json!({"exclude": ["vdd"]}));
+        refused(&mut scene, "member", &cloning("$servers", json!({})), 409, "snapshotting");
+
+        // The first job takes the snapshot, and the second makes the disks.
+        for job in 0..=failing {
+            let (number, _) =
+                scene.open_jobs.iter().rfind(|(_, job)| matches!(job, JobSpec::Disks(_))).unwrap();
+            let failure = JobOutcome::Failed { why: "the pool is gone".into(), again: false };
+            scene.runs_jobs = job == failing && failing == 0;
+            scene.end_job(*number, if job == failing { failure } else { JobOutcome::Done });
+        }
+
+        let shown = ok(&mut scene, &format!("GET {SERVERS}/{twin}"))["server"].take();
+        assert_eq!(shown["status"], "ERROR");
+        assert!(shown["fault"]["message"].as_str().unwrap().contains("the pool is gone"), "{shown}");
+        assert_eq!(state(&mut scene, "$servers"), json!(["ACTIVE", null]));
+
+        scene.runs_jobs = true;
+        let mut scene = scene.fork();
+        ok(&mut scene, &format!("DELETE {SERVERS}/{twin}"));
+        settle(&mut scene);
+        assert_eq!(snapshots(&mut scene), json!([]));
+        refused(&mut scene, "member", &format!("GET {SERVERS}/{twin}"), 404, "");
+    }
+}
