@@ -25,6 +25,7 @@ pub mod keys;
 mod lease;
 pub mod mirrors;
 pub mod notice;
+pub mod on_request;
 mod origin;
 pub mod ownership;
 mod rate;

@@ -52,12 +52,12 @@ impl Caller {
         if self.rights.is_admin { Scope::All } else { Scope::Project(&self.api.project) }
     }
 
-    /// For restores and files.
+    /// For all but lists.
     pub fn check_member(&self) -> Result<(), Fault> {
         if self.rights.may_restore {
             return Ok(());
         }
-        Err(Fault::forbidden("A reader may only list backups. Restores and files need the role member."))
+        Err(Fault::forbidden("A reader may only list backups. All else needs the role member."))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The API by which a project's users list and restore their backups (`docs/reference/backup-api.md`).
+//! The API by which a project's users make, list and restore their backups (`docs/reference/backup-api.md`).
 //!
 //! The leading steward serves it, on a thread of its own, and tells the cloud its address. The cloud's nodes
 //! relay users' requests to it. It asks the cloud about each request's token, so it trusts no relay.
@@ -9,6 +9,7 @@ mod listener;
 mod restore_job;
 mod restores;
 mod routes;
+mod runs;
 mod stores;
 
 use crate::ClusterArgs;

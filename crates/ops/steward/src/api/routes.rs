@@ -3,11 +3,13 @@
 use super::context::{Caller, Context};
 use super::files::{Files, Location};
 use super::restores::Restores;
+use super::runs::Runs;
 use super::stores::Stores;
-use backup_api::{Backup, BackupResponse, Backups, Items, NewRestore, ROOT, RestoreResponse};
+use backup_api::{Backup, BackupResponse, Backups, Items, NewRestore, ROOT, RestoreResponse, RunResponse};
 use http::{Handler, Reply};
 use http_core::{Answer, Fault, Form, Found, Method, Request, Route, find, query};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::rc::Rc;
 use steward_core::catalog::Scope;
@@ -25,6 +27,9 @@ enum Call {
     Restores,
     Restore,
     NewRestore,
+    ServerStores,
+    Runs,
+    NewRun,
 }
 
 /// A call, with the keys that its query may have.
@@ -44,17 +49,26 @@ const ROUTES: &[Route<Entry>] = &[
     get("/restores", Call::Restores, &["all_projects"]),
     get("/restores/{id}", Call::Restore, &[]),
     Route { method: Method::Post, path: "/restores", entry: (Call::NewRestore, &[]) },
+    get("/servers/{id}/stores", Call::ServerStores, &[]),
+    get("/runs", Call::Runs, &["all_projects", "server_id"]),
+    Route { method: Method::Post, path: "/runs", entry: (Call::NewRun, &[]) },
 ];
 
 pub struct Routes {
     context: Rc<Context>,
-    pub stores: Stores,
+    pub stores: Rc<Stores>,
     restores: Restores,
+    runs: Rc<Runs>,
     files: Files,
 }
 
 fn respond(status: u16, body: &impl Serialize) -> Reply {
     Answer::json(status, &json!(body)).into()
+}
+
+fn read_body<T: DeserializeOwned>(request: &Request) -> Result<T, Fault> {
+    serde_json::from_slice(&request.body)
+        .map_err(|error| Fault::bad_request(format!("The body is not valid: {error}.")))
 }
 
 /// 202 while the disks are opened, or the folder is read.
@@ -76,13 +90,10 @@ fn list_scope<'c>(caller: &'c Caller, request: &Request) -> Result<Scope<'c>, Fa
 
 impl Routes {
     pub async fn new(context: Rc<Context>) -> anyhow::Result<Routes> {
+        let stores = Rc::new(Stores::new(context.clone()));
+        let runs = Rc::new(Runs::load(context.clone(), stores.clone()).await?);
         let restores = Restores::load(context.clone()).await?;
-        Ok(Routes {
-            stores: Stores::new(context.clone()),
-            files: Files::new(context.clone()),
-            restores,
-            context,
-        })
+        Ok(Routes { stores, files: Files::new(context.clone()), restores, runs, context })
     }
 
     pub fn handler(self: Rc<Self>) -> Handler {
@@ -135,8 +146,7 @@ impl Routes {
 
     async fn start_restore(&self, caller: Caller, request: &Request) -> Result<Reply, Fault> {
         caller.check_member()?;
-        let body: NewRestore = serde_json::from_slice(&request.body)
-            .map_err(|error| Fault::bad_request(format!("The body is not valid: {error}.")))?;
+        let body: NewRestore = read_body(request)?;
 
         let backup = self.backup(&caller, &body.backup_id).await?;
         let restore = self.restores.start(caller, request, body, backup).await?;
@@ -184,6 +194,17 @@ impl Routes {
             }
             Call::Restore => respond(200, &RestoreResponse { restore: self.restores.show(&caller, id)? }),
             Call::NewRestore => self.start_restore(caller, request).await?,
+            Call::ServerStores => respond(200, &self.runs.stores_of(&caller, id).await?),
+            Call::Runs => {
+                let server = request.query("server_id");
+                let listed = list_scope(&caller, request)?;
+                let scope = if server.is_some() { caller.scope() } else { listed };
+                respond(200, &backup_api::Runs { runs: self.runs.list(&caller, scope, server.as_deref()) })
+            }
+            Call::NewRun => {
+                let run = self.runs.start(&caller, read_body(request)?, &request.random).await?;
+                respond(202, &RunResponse { run })
+            }
         })
     }
 }

@@ -12,6 +12,7 @@ use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, seal_map};
 use backup::{Backup, Files, InFlight, Repository};
+use backup_api::ON_REQUEST;
 use backup_core::{Item, Kind};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -20,8 +21,8 @@ use rbd::{LocalImage, MapSeal, Open};
 use schedule::{Counting, Retention};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use steward_core::Selector;
 use steward_core::expiry::{Policy, expired_backups, is_obsolete_snapshot};
-use steward_core::{MANUAL, Selector};
 
 /// Each image of the cloud has this snapshot, and never changes.
 pub const IMAGE_SNAPSHOT: &str = "snap";
@@ -288,7 +289,11 @@ impl<'a> Saver<'a> {
 
         // Each disk is cleaned up, also after a failure. The first error is reported.
         let is_saved = result.is_ok();
-        let is_obsolete = |name: &str| is_obsolete_snapshot(name, &prefix, &snapshot, is_saved);
+        let is_obsolete = |name: &str| match self.run.name.as_str() {
+            // The next one may never come, and a snapshot would hold its space until then.
+            ON_REQUEST => name.starts_with(&prefix),
+            _ => is_obsolete_snapshot(name, &prefix, &snapshot, is_saved),
+        };
         for location in self.locations(resource) {
             let removed = with_images(self.cluster, [location], async |images| {
                 remove_snapshots(&images[0], is_obsolete).await
@@ -463,7 +468,7 @@ async fn save_and_expire(
     }
 
     // `loligo backup create` selects anew each time, so what it leaves out now may come again.
-    if run.name != MANUAL {
+    if run.is_scheduled() {
         release_deselected(cluster, repository, &selection, &earlier).await;
     }
 
@@ -473,7 +478,9 @@ async fn save_and_expire(
     }
 
     let is_selected = |item: &Item| {
-        selection.items.contains_key(item)
+        // Each server has a count of its own, although a run has only one of them.
+        run.name == ON_REQUEST
+            || selection.items.contains_key(item)
             || selection.unsettled.contains(item)
             || selection.is_in_unlisted_pool(item)
             || selection.templates.contains_key(item)

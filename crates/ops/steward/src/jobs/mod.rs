@@ -18,7 +18,7 @@ use crate::cluster::{Cluster, ClusterArgs};
 use backup::maintenance::Extension;
 use backup::{Repository, WaitStatus, size};
 use levels::{Level, StorageLevel};
-use steward_core::{Check, Job, MANUAL, Outcome};
+use steward_core::{Check, Job, Outcome};
 use tokio::sync::oneshot;
 
 /// A run under way. It ends when this is dropped.
@@ -53,6 +53,11 @@ impl Running {
     /// What it waits for now, as one short line.
     pub fn waiting(&self) -> Option<String> {
         self.1.get().map(|text| Check::warning("", text).message)
+    }
+
+    /// Waits for its outcome.
+    pub async fn end(self) -> Outcome {
+        self.0.await.unwrap_or_else(|_| Outcome::failure("it has crashed"))
     }
 
     /// `None` while it goes on.
@@ -133,7 +138,7 @@ impl Run {
             repository.cut_large_disks();
         }
 
-        let is_scheduled = self.name != MANUAL;
+        let is_scheduled = self.is_scheduled();
         let ran = backups::run(self, cluster, &repository).await;
 
         // Expired data may still wait for its pruning, and a run that saves nothing would never get to that.

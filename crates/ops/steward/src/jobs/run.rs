@@ -3,11 +3,12 @@
 use crate::cloud;
 use anyhow::{Context, bail};
 use backup::{LeftOut, Limits, Repository, S3Access, Store};
+use backup_api::ON_REQUEST;
 use backup_core::Item;
 use schedule::TimeZone;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use steward_core::{LOCAL_STORE, Outcome, Rate, Schedule, Settings, StoreSettings, text};
+use steward_core::{LOCAL_STORE, MANUAL, Outcome, Rate, Schedule, Settings, StoreSettings, text};
 
 /// The failures that a run's summary names.
 const NAMED_MAX: usize = 3;
@@ -122,6 +123,11 @@ impl RunSummary {
 }
 
 impl Run {
+    /// False for `loligo backup create`, and for a backup that a user has asked for.
+    pub(crate) fn is_scheduled(&self) -> bool {
+        self.name != MANUAL && self.name != ON_REQUEST
+    }
+
     pub(crate) fn schedule(&self) -> &Schedule {
         &self.settings.schedules[&self.name]
     }
