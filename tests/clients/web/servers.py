@@ -191,7 +191,7 @@ def rolls_back(b: Browser) -> Disk:
     b.sees(".title .badge", "Shutoff")
     b.click("Detach")
     b.submit()
-    rows(b, "Volumes", 0)
+    rows(b, "Disks", 1)
     b.click("Roll back", b.row("upgraded"))
     b.sees(".notice", "vdb (volume data) cannot be rolled back: it is no longer attached")
     look(b, "rollback-without-volume")

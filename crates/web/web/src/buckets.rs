@@ -204,13 +204,18 @@ impl Buckets<'_> {
 
     /// Without a key, the bucket.
     async fn delete(&self, visit: &Visit, bucket: &str, key: &str) -> Outcome {
-        let (what, name, back) = match key {
-            "" => ("bucket", bucket, self.root.to_owned()),
-            _ => ("object", key, self.folder_url(bucket, key)),
+        let (what, loss, name, back) = match key {
+            "" => ("bucket", "It must be empty. Its settings are lost.", bucket, self.root.to_owned()),
+            _ => (
+                "object",
+                "Its data is lost, unless the bucket keeps versions.",
+                key,
+                self.folder_url(bucket, key),
+            ),
         };
 
         let form = Form::new(visit, "Delete", [])
-            .confirm(format!("Delete this {what}?"), vec![Cell::text(name)])
+            .confirm(format!("Delete this {what}? {loss}"), vec![Cell::text(name)])
             .danger()
             .cancel(&back);
         submit(Page::new(format!("Delete {what}")), form, async |_| {

@@ -30,6 +30,10 @@ pub struct Field {
     choices: Vec<(String, String)>,
     values: Vec<String>,
     is_required: bool,
+    /// What an optional choice calls its empty value.
+    empty_label: &'static str,
+    /// The title of the part of the form that begins with it.
+    heading: &'static str,
     hint: String,
     terms: &'static [&'static str],
     error: String,
@@ -39,7 +43,19 @@ impl Field {
     /// One line.
     pub fn text(name: &'static str, label: &'static str) -> Field {
         let (choices, values, hint, error) = Default::default();
-        Field { name, label, input: Input::Text, choices, values, is_required: true, hint, terms: &[], error }
+        Field {
+            name,
+            label,
+            input: Input::Text,
+            choices,
+            values,
+            is_required: true,
+            empty_label: "None",
+            heading: "",
+            hint,
+            terms: &[],
+            error,
+        }
     }
 
     /// One line, which will be a segment of its item's URL.
@@ -106,6 +122,16 @@ impl Field {
     /// It may stay empty.
     pub fn optional(self) -> Field {
         Field { is_required: false, ..self }
+    }
+
+    /// A choice that may stay empty, which means this.
+    pub fn or_else(self, empty_label: &'static str) -> Field {
+        Field { empty_label, ..self.optional() }
+    }
+
+    /// It begins a part of a long form.
+    pub fn under(self, heading: &'static str) -> Field {
+        Field { heading, ..self }
     }
 
     /// With a default.

@@ -25,9 +25,17 @@ pub fn count(n: u64) -> String {
     }
 }
 
-/// A constant of an API as words: `VERIFY_RESIZE` becomes `Verify resize`.
+/// A constant of an API as words: `VERIFY_RESIZE` becomes `Verify resize`, and `createImage` `Create image`.
 pub fn humanize(constant: &str) -> String {
-    let text = constant.to_lowercase().replace(['_', '-'], " ");
+    let mut words = String::new();
+    for letter in constant.chars() {
+        if letter.is_uppercase() && words.ends_with(char::is_lowercase) {
+            words.push(' ');
+        }
+        words.push(letter);
+    }
+
+    let text = words.to_lowercase().replace(['_', '-'], " ");
     let mut letters = text.chars();
     letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()
 }

@@ -45,12 +45,12 @@ impl Members {
 
     pub(super) fn page(&self) -> Page {
         let columns = ["Name", "Role", "Address", "Peer address"].map(|name| Column(name, ""));
-        let mut page = Page::new("Members")
+        let mut page = Page::new("Cloud nodes")
             .live(storage::LIVE)
             .with(Block::Text(
                 "The processes that serve the cloud's API. Each has all of its records.".into(),
             ))
-            .with(Table::new("members", &columns, self.all.iter().map(row)));
+            .with(Table::new("cloud nodes", &columns, self.all.iter().map(row)));
 
         if let Some(address) = self.shared_address {
             page = page.with(Block::Facts(vec![("Shared address", Cell::code(address.to_string()))]));
@@ -75,9 +75,9 @@ fn row(member: &Member) -> Row {
 }
 
 pub(super) async fn remove(session: &Session, visit: &Visit, name: &str) -> Result<Response, Fault> {
-    let question = "Remove this member for good? To come back it must join anew, with an empty folder.";
+    let question = "Remove this cloud node for good? To come back it must join anew, with an empty folder.";
     let form = Form::new(visit, "Remove", []).confirm(question, vec![Cell::text(name)]).danger().cancel(URL);
-    submit(Page::new("Remove a member").under("Members", URL), form, async |_| {
+    submit(Page::new("Remove a cloud node").under("Cloud nodes", URL), form, async |_| {
         session.api.remove_member(name).await?;
         Ok(URL.to_owned())
     })

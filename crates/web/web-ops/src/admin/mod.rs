@@ -102,6 +102,7 @@ impl<B: Backend> Operator<B> {
             ["admin", "hosts", name, "graphs"] => hosts::graphs(session, visit, name).await,
             ["admin", "hosts", name, action] => hosts::act(session, visit, name, action).await,
             ["admin", "servers"] => servers::list(session, visit).await,
+            ["admin", "servers", "selected", operation] => servers::operate(session, visit, operation).await,
             ["admin", "servers", id] => hosts::server(session, backend.server(id), &backend.clusters()).await,
             ["admin", "servers", id, "migrate"] => hosts::migrate(session, visit, id).await,
             ["admin", "devices", rest @ ..] => devices::route(session, visit, rest).await,
@@ -129,7 +130,7 @@ impl<B: Backend> Extension for Operator<B> {
             ("Projects", projects::URL),
             ("Users", users::URL),
             ("Groups", groups::URL),
-            ("Members", members::URL),
+            ("Cloud nodes", members::URL),
             ("Changes", "/dashboard/admin/changes"),
         ];
         [manage::home_nav(), NavGroup { title: "Cloud", links }].into_iter().chain(manage::nav()).collect()

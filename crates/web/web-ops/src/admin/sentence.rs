@@ -138,6 +138,10 @@ impl Sentence {
             ["operator", "cluster"] => (CHANGE, "the cluster".to_owned(), ""),
             ["tls"] => (CHANGE, "the settings of TLS".to_owned(), ""),
             ["backup", "v1", "restores"] => (("begin", "began"), "a restore of".to_owned(), "a backup"),
+            ["backup", "v1", "runs"] => (("begin", "began"), "a backup of".to_owned(), "a server"),
+            ["servers", id, "cds"] => (("add a CD drive to", "added a CD drive to"), "server".to_owned(), id),
+            ["servers", id, "cds", _] => (("change a CD of", "changed a CD of"), "server".to_owned(), id),
+            ["servers", id, "clone"] => (("clone", "cloned"), "server".to_owned(), id),
             ["format-level", "finalize"] => (("finalize", "finalized"), "the upgrade".to_owned(), ""),
             [collection] if method == "POST" => (CREATE, singular(collection), line.text("id")),
             [collection] | [collection, _] => {

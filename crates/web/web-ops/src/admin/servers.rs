@@ -7,7 +7,7 @@ use cloud_api::compute::servers::Server;
 use cloud_api::identity::Project;
 use http_core::Fault;
 use std::collections::BTreeMap;
-use web::cloud::{Session, server_status};
+use web::cloud::{Session, operate_on_servers, server_status, with_server_operations};
 use web::format::count;
 use web::{Block, Cell, Column, Live, Page, Row, Table, Tone, Visit};
 
@@ -78,5 +78,10 @@ pub async fn list(session: &Session, visit: &Visit) -> Outcome {
     }
 
     let table = Table::new("servers", &COLUMNS, rows).empty("No project has a server yet.");
-    Ok(page.with(table.paged(visit)).into())
+    Ok(page.with(with_server_operations(table.paged(visit), &below(URL, "selected"))).into())
+}
+
+/// Carries an operation out on the servers that were selected in the list.
+pub async fn operate(session: &Session, visit: &Visit, operation: &str) -> Outcome {
+    operate_on_servers(session, visit, operation, ("All servers", URL)).await
 }

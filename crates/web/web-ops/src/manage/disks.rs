@@ -151,8 +151,9 @@ pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outco
         }
         ["replace", id] => {
             let old = own(id)?;
-            let question = "Replace this OSD's disk? If it runs, its data moves away first. Its partitions for \
-                            journal and index are wiped and used again.";
+            let question = "Replace this OSD's disk? If it runs, its data moves away first. If it is down, \
+                            data that only it has may be lost. Its partitions for journal and index are \
+                            wiped and used again.";
             let form = Form::new(visit, "Replace", [host.free_disks()]).confirm(question, subject(old));
             submit(page(format!("Replace osd.{id}")), form.danger().cancel(URL), async |form| {
                 host.order(manager, Task::Replace { osd: old.0, device: form.get("device").into() }).await
@@ -161,7 +162,8 @@ pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outco
         }
         ["remove", id] => {
             let old = own(id)?;
-            let question = "Remove this OSD? If it runs, its data moves away first. Its disk is not wiped.";
+            let question = "Remove this OSD? If it runs, its data moves away first. If it is down, data that \
+                            only it has may be lost. Its disk is not wiped.";
             let form = Form::new(visit, "Remove", []).confirm(question, subject(old)).danger().cancel(URL);
             submit(page(format!("Remove osd.{id}")), form, async |_| {
                 host.order(manager, Task::Remove { osd: old.0 }).await

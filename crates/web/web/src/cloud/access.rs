@@ -35,9 +35,9 @@ pub static FLOATING: Resource = Resource {
     calls: Calls::of::<FloatingIp>(),
     listing: Listing::Own,
     columns: &[Column("Address", "address"), Column("Status", "status"), Column("Leads to", "target")],
-    create: "Allocate address",
+    create: "Allocate floating IP",
     empty: "No floating IPs yet. Add one on a server's page, to reach it from outside.",
-    operations: &[Operation::delete("Another project may get the address next.")],
+    operations: &[Operation::delete("The floating IP is released, and another project may get it next.")],
 };
 
 pub static KEYS: Resource = Resource {
@@ -282,9 +282,11 @@ async fn allocate(s: &Session, visit: &Visit) -> Outcome {
 
 async fn disconnect(s: &Session, visit: &Visit, address: &FloatingIp) -> Outcome {
     let form = Form::new(visit, "Disconnect", []).cancel(FLOATING.url);
-    let form = form
-        .confirm("The project keeps the address, but it leads nowhere.", vec![Cell::code(address.name())]);
-    submit(Page::new("Disconnect address").under(FLOATING.title, FLOATING.url), form, async |_| {
+    let form = form.confirm(
+        "The project keeps the floating IP, but it leads nowhere.",
+        vec![Cell::code(address.name())],
+    );
+    submit(Page::new("Disconnect floating IP").under(FLOATING.title, FLOATING.url), form, async |_| {
         s.api.associate_floating_ip(&address.id, None).await?;
         Ok(FLOATING.url.to_owned())
     })

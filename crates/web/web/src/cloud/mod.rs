@@ -13,6 +13,7 @@ mod image_downloads;
 mod images;
 mod item;
 mod json;
+mod lan;
 mod limited_keys;
 mod login;
 mod networks;
@@ -21,7 +22,10 @@ mod ova;
 mod overview;
 mod resource;
 mod search;
+mod server_clone;
+mod server_disks;
 mod server_forms;
+mod server_hardware;
 mod server_networks;
 mod server_page;
 mod server_snapshots;
@@ -36,7 +40,7 @@ pub use json::Json;
 pub use resource::{no_page, submit};
 pub use search::Search;
 pub use server_page::printable;
-pub use servers::server_status;
+pub use servers::{operate_on_servers, server_status, with_server_operations};
 pub use session::{Api, ObjectStore, Session};
 
 use crate::{Chrome, LocalFuture, NavGroup, Page, Response, Site, Visit};
@@ -158,6 +162,7 @@ impl Site for Dashboard {
             (Some((&"volumes" | &"snapshots", _)), _) => Box::pin(volumes::route(s, visit, &path)),
             (Some((&"backups", _)), _) => Box::pin(backups::route(s, visit, &path)),
             (Some((&"networks", [])), _) => Box::pin(topology::page(s, visit)),
+            (Some((&"networks", ["lan"])), _) => Box::pin(lan::create(s, visit)),
             (Some((&"networks" | &"routers", _)), _) => Box::pin(networks::route(s, visit, &path)),
             (Some((&"balancers", rest)), _) => Box::pin(balancers::route(s, visit, rest)),
             (Some((&"groups" | &"floating" | &"keys", _)), _) => Box::pin(access::route(s, visit, &path)),

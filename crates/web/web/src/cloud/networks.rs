@@ -144,7 +144,7 @@ async fn route_network(s: &Session, visit: &Visit, network: &Network, form: &[&s
         ["rename"] => NETWORKS.rename(s, visit, network, &network.name).await,
         ["subnet"] => {
             let (page, form) = NETWORKS.item_form(visit, network, "Add subnet", subnet_fields());
-            submit(page, form, async |f| add_subnet(s, &network.id, f).await).await
+            submit(page, form, async |f| add_subnet(s, &subnet_of(&network.id, f)).await).await
         }
         ["subnet", subnet] => delete_subnet(s, visit, network, &(*subnet).into()).await,
         _ => Err(no_page()),
@@ -161,29 +161,42 @@ async fn route_router(s: &Session, visit: &Visit, router: &Router, form: &[&str]
     }
 }
 
-fn subnet_fields() -> [Field; 2] {
-    [
-        Field::text("cidr", "Address range")
-            .value("10.0.0.0/24")
-            .hint("IPv4 or IPv6. Servers get theirs by DHCP."),
-        Field::text("dns", "Name servers")
-            .optional()
-            .hint("Addresses, with spaces between.")
-            .about(&["nameserver"]),
-    ]
+pub fn name_servers_field() -> Field {
+    Field::text("dns", "Name servers")
+        .optional()
+        .hint("Addresses, with spaces between.")
+        .about(&["nameserver"])
 }
 
-async fn add_subnet(s: &Session, network: &IdOf<Network>, f: &Form) -> Result<String, Fault> {
+fn subnet_fields() -> [Field; 2] {
+    let range = Field::text("cidr", "Address range").value("10.0.0.0/24");
+    [range.hint("IPv4 or IPv6. Servers get theirs by DHCP."), name_servers_field()]
+}
+
+/// The subnet that a form's fields `cidr` and `dns` describe.
+pub fn subnet_of<'f>(network: &IdOf<Network>, f: &'f Form) -> SubnetSpec<'f> {
     let servers = f.get("dns").split([' ', ',']).filter(|server| !server.is_empty());
-    let subnet = SubnetSpec {
+    SubnetSpec {
         network: network.clone(),
         cidr: f.get("cidr"),
         dns_nameservers: servers.map(str::to_owned).collect(),
         ..SubnetSpec::default()
-    };
+    }
+}
 
-    s.api.create_subnet(&subnet).await?;
-    Ok(NETWORKS.url_of(network))
+async fn add_subnet(s: &Session, subnet: &SubnetSpec<'_>) -> Result<String, Fault> {
+    s.api.create_subnet(subnet).await?;
+    Ok(NETWORKS.url_of(&subnet.network))
+}
+
+/// Gives a new network its first subnet, and returns the URL of its page.
+pub async fn complete(s: &Session, subnet: &SubnetSpec<'_>) -> Result<String, Fault> {
+    let added = add_subnet(s, subnet).await;
+    if added.is_err() {
+        // The next attempt makes a new network. If this one stays, the list shows it without a subnet.
+        let _ = s.api.delete(&subnet.network).await;
+    }
+    added
 }
 
 async fn create_network(s: &Session, visit: &Visit) -> Outcome {
@@ -191,14 +204,19 @@ async fn create_network(s: &Session, visit: &Visit) -> Outcome {
         NETWORKS.create_form(visit, [name_field().about(&["for name"])].into_iter().chain(subnet_fields()));
     submit(page, form, async |f| {
         let network = s.api.create_network(f.get("name")).await?;
-        let added = add_subnet(s, &network, f).await;
-        if added.is_err() {
-            // The next attempt makes a new network. If this one stays, the list shows it without a subnet.
-            let _ = s.api.delete(&network).await;
-        }
-        added
+        complete(s, &subnet_of(&network, f)).await
     })
     .await
+}
+
+/// Where a network is on the site's wires. Only administrators are told.
+fn wire(network: &Network) -> Option<String> {
+    let provider = network.provider.as_ref()?;
+    let physical = provider.physical_network.as_ref()?;
+    Some(match provider.segmentation_id {
+        Some(id) => format!("{physical}, VLAN {id}"),
+        None => format!("{physical}, untagged"),
+    })
 }
 
 async fn delete_subnet(s: &Session, visit: &Visit, network: &Network, id: &IdOf<Subnet>) -> Outcome {
@@ -249,11 +267,9 @@ async fn show_network(s: &Session, network: &Network) -> Outcome {
         &["Address", "Status", "Used by", "MAC"].map(|c| Column(c, "")),
         ports.iter().map(port),
     );
-    let facts = vec![
-        ("Reach", Cell::text(reach(network))),
-        ("MTU", Cell::text(network.mtu.to_string())),
-        ("ID", Cell::code(&network.id)),
-    ];
+    let mut facts = vec![("Reach", Cell::text(reach(network)))];
+    facts.extend(wire(network).map(|wire| ("Physical network", Cell::text(wire))));
+    facts.extend([("MTU", Cell::text(network.mtu.to_string())), ("ID", Cell::code(&network.id))]);
     let mut page = NETWORKS.item_page(network).with(Block::Facts(facts));
     let mut subnets = Section::new("Subnets").with(table);
     if is_changeable {

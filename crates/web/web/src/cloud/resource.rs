@@ -34,16 +34,18 @@ pub struct Operation {
     pub label: &'static str,
     /// What follows from it.
     pub warning: &'static str,
+    /// Data can be lost by it.
+    pub is_danger: bool,
     /// Without one, it deletes the resource.
     pub action: Option<ServerAction<'static>>,
 }
 
 impl Operation {
     pub const fn delete(warning: &'static str) -> Operation {
-        Operation { name: "delete", label: "Delete", warning, action: None }
+        Operation { name: "delete", label: "Delete", warning, is_danger: true, action: None }
     }
 
-    fn button(&self, url: String) -> Action {
+    pub fn button(&self, url: String) -> Action {
         let button = Action::link(self.label, url);
         if self.action.is_none() { button.danger() } else { button }
     }
@@ -243,6 +245,17 @@ impl Resource {
 
     /// Asks for an operation on the items that the query names, and then carries it out.
     pub async fn operate(&self, s: &Session, visit: &Visit, operation: &Operation) -> Outcome {
+        self.operate_under(s, visit, operation, (self.title, self.url)).await
+    }
+
+    /// The same for any list of such items, by its title and URL.
+    pub async fn operate_under(
+        &self,
+        s: &Session,
+        visit: &Visit,
+        operation: &Operation,
+        (list, list_url): (&str, &str),
+    ) -> Outcome {
         let ids = visit.values("id");
         if !(1..=PAGE_ROWS).contains(&ids.len()) {
             return Err(Fault::bad_request(format!("Select between 1 and {PAGE_ROWS} {}.", self.noun.1)));
@@ -254,18 +267,20 @@ impl Resource {
         }
 
         let (title, back) = match &items[..] {
-            [one] if operation.action.is_some() => (self.noun.0.to_owned(), self.url_of(one.key())),
-            [_] => (self.noun.0.to_owned(), self.url.to_owned()),
-            _ => (format!("{} {}", items.len(), self.noun.1), self.url.to_owned()),
+            [one] if operation.action.is_some() && list_url == self.url => {
+                (self.noun.0.to_owned(), self.url_of(one.key()))
+            }
+            [_] => (self.noun.0.to_owned(), list_url.to_owned()),
+            _ => (format!("{} {}", items.len(), self.noun.1), list_url.to_owned()),
         };
 
         let label = operation.label;
         let title = if label.contains(' ') { label.to_owned() } else { format!("{label} {title}") };
-        let page = Page::new(title).under(self.title, self.url);
+        let page = Page::new(title).under(list, list_url);
         if !visit.is_post() {
             let names = items.iter().map(|item| Cell::text(item.name())).collect();
             let form = Form::new(visit, operation.label, []).confirm(operation.warning, names).cancel(back);
-            return Ok(page.with(if operation.action.is_none() { form.danger() } else { form }).into());
+            return Ok(page.with(if operation.is_danger { form.danger() } else { form }).into());
         }
 
         let mut refused = Vec::new();

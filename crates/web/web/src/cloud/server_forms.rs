@@ -5,11 +5,12 @@ use super::images::{self, IMAGES};
 use super::item::{Item, all, choices, get};
 use super::networks;
 use super::resource::{Outcome, name_field, submit};
-use super::server_networks::NetworkChoice;
+use super::server_networks::{self, NetworkChoice};
 use super::servers::SERVERS;
 use super::session::Session;
+use super::{server_disks, server_hardware};
 use crate::format::bytes;
-use crate::{Block, Cell, Field, Tone, Visit};
+use crate::{Block, Cell, Field, Form, Page, Tone, Visit};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cloud_api::IdOf;
@@ -17,11 +18,13 @@ use cloud_api::compute::actions::CreateImage;
 use cloud_api::compute::flavors::Flavor;
 use cloud_api::compute::keypairs::KeyPairSummary;
 use cloud_api::compute::servers::Server;
+use cloud_api::image::Image;
 use cloud_api::network::groups::Group;
 use cloud_api::network::ports::Port;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::{Nic, ServerAction, ServerDisks, ServerSpec};
 use http_core::Fault;
+use std::collections::BTreeSet;
 
 async fn flavor_field(s: &Session) -> Result<Field, Fault> {
     let mut flavors = s.api.list::<Flavor>(&[]).await?;
@@ -40,6 +43,34 @@ fn first_of<T: Item>(name: &'static str, label: &'static str, items: &[T]) -> Fi
     Field::select(name, label, choices(items)).optional().value(items.first().map_or("", Item::key))
 }
 
+/// The root disk and the CD drives that the form asks for.
+async fn disks(
+    s: &Session,
+    f: &Form,
+    images: &[Image],
+) -> Result<(ServerDisks, Vec<Option<IdOf<Image>>>), Fault> {
+    let image: IdOf<Image> = f.get("image").into();
+    let is_iso = images.iter().any(|known| known.id == image && server_disks::is_iso(known));
+    let drives = ["cd", "second_cd"].into_iter().filter_map(|name| f.given(name));
+    let mut cds = Vec::from_iter(drives.map(server_disks::drive_content));
+
+    let root = match f.number("size").map(i64::unsigned_abs) {
+        // A volume that is made of an ISO would be the CD, and the server would have no disk.
+        Some(size_gib) if is_iso => {
+            cds.insert(0, Some(image));
+            ServerDisks::BlankVolume { size_gib }
+        }
+        Some(size_gib) => ServerDisks::NewVolume { image, size_gib },
+        None if is_iso && s.api.show::<Flavor>(&f.get("flavor").into()).await?.disk_gib == 0 => {
+            return Err(Fault::bad_request(
+                "A root volume is needed to install on, since this flavor has no disk.",
+            ));
+        }
+        None => ServerDisks::Image(image),
+    };
+    Ok((root, cds))
+}
+
 pub async fn create(s: &Session, visit: &Visit) -> Outcome {
     let images = images::bootable(s).await?;
     let keys = all::<KeyPairSummary>(s).await?;
@@ -47,26 +78,39 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
     let default_group = groups.iter().find(|group| group.name == "default").map_or("", Item::key);
     let networks = NetworkChoice::load(s).await?;
 
-    let fields = [
+    let mut fields = vec![
         name_field(),
         Field::select("image", "Image", choices(&images)).hint(if images.is_empty() {
             "There is none yet. Upload one under Images."
         } else {
-            ""
+            "An ISO goes into a CD drive of its own, and the root disk begins empty."
         }),
         flavor_field(s).await?,
         Field::number("size", "Root volume in GiB", 1)
             .optional()
             .hint("Empty uses the flavor's disk. The volume is deleted with the server.")
             .about(&["volume", "gigabytes"]),
-        networks.field().optional().hint("Without a network, only its console reaches the server."),
+        Field::number("count", "Number of servers", 1).value(1).about(&["count", "instances"]),
+    ];
+    fields.extend(server_hardware::fields());
+    fields.extend([
+        server_disks::drive_field("cd", "Extra CD", &images)
+            .optional()
+            .hint("Such as drivers. CDs can be changed while the server runs.")
+            .about(&["is no cd"]),
+        server_disks::drive_field("second_cd", "Second extra CD", &images).optional(),
+        networks
+            .field()
+            .under("Connection")
+            .optional()
+            .hint("Without a network, only its console reaches the server."),
+        server_networks::address_field(),
         Field::checks("groups", "Security groups", choices(&groups))
             .value(default_group)
             .about(&["security"]),
-        first_of("key", "Key", &keys),
-        Field::number("count", "Number of servers", 1).value(1).about(&["count", "instances"]),
+        first_of("key", "Key", &keys).under("First boot"),
         Field::area("user_data", "User data").optional().hint("A script, or configuration for cloud-init."),
-    ];
+    ]);
     let (mut page, form) = SERVERS.create_form(visit, fields);
     if networks.is_empty() {
         let warning = "This project has no network yet. The form below can make one, with a router.";
@@ -74,25 +118,34 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
     }
 
     submit(page, form, async |f| {
-        let image = f.get("image").into();
-        let disks = match f.number("size") {
-            None => ServerDisks::Image(image),
-            Some(size) => ServerDisks::NewVolume { image, size_gib: size.unsigned_abs() },
-        };
+        let (root, cds) = disks(s, f, &images).await?;
         let user_data = f.given("user_data").map(|text| STANDARD.encode(text));
-
         let mut server = ServerSpec {
             key_name: f.given("key"),
             user_data: user_data.as_deref(),
             count: f.number("count").map_or(1, i64::unsigned_abs),
-            ..ServerSpec::new(f.get("name"), f.get("flavor").into(), disks)
+            hardware: server_hardware::settings(f)
+                .ok_or_else(|| Fault::bad_request("Choose from the lists."))?,
+            cds,
+            ..ServerSpec::new(f.get("name"), f.get("flavor").into(), root)
         };
-        if let Some(network) = f.given("network") {
-            server.nics = vec![Nic::Network(networks.resolve(s, network).await?)];
-            server.security_groups = f.all("groups").iter().map(IdOf::from).collect();
+
+        let address = server_networks::fixed_address(f)?;
+        if address.is_some() && (server.count > 1 || f.given("network").is_none()) {
+            return Err(Fault::bad_request("A fixed address needs a network, and is for one server."));
         }
 
-        let id = s.api.create_server(&server).await?;
+        if let Some(chosen) = f.given("network") {
+            let network = networks.resolve(s, chosen).await?;
+            server.nics = vec![address.map_or(Nic::Network(network.clone()), |ip| Nic::Address(network, ip))];
+
+            // The form has ticked the default group by itself. The cloud refuses others where none applies.
+            let ticked =
+                f.all("groups").iter().filter(|id| networks.has_filters(chosen) || *id != default_group);
+            server.security_groups = ticked.map(IdOf::from).collect();
+        }
+
+        let id = s.api.create_server(&server).await.map_err(server_networks::explain)?;
         if server.count > 1 {
             return Ok(SERVERS.url.to_owned());
         }
@@ -106,8 +159,43 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
     .await
 }
 
+pub async fn annotate(s: &Session, visit: &Visit, server: &Server) -> Outcome {
+    let fields = [
+        Field::text("tags", "Tags")
+            .optional()
+            .value(server.tags.join(", "))
+            .hint("With commas between. A schedule of backups may select servers by a tag.")
+            .about(&["tag"]),
+        Field::area("notes", "Notes")
+            .optional()
+            .value(server.description.as_deref().unwrap_or_default())
+            .hint("At most 255 characters.")
+            .about(&["notes", "description"]),
+    ];
+
+    let url = SERVERS.url_of(&server.id);
+    let page = Page::new("Tags and notes").under(server.name(), &url);
+    submit(page, Form::new(visit, "Save", fields).cancel(&url), async |f| {
+        let notes = Some(f.get("notes").trim()).filter(|notes| !notes.is_empty());
+        if notes.is_some_and(|notes| notes.chars().count() > 255) {
+            return Err(Fault::bad_request("The notes have more than 255 characters."));
+        }
+
+        // The cloud takes no tags while a server is busy, but notes.
+        let tags = BTreeSet::from_iter(f.get("tags").split(',').map(str::trim).filter(|tag| !tag.is_empty()));
+        if tags != server.tags.iter().map(String::as_str).collect() {
+            s.api.set_server_tags(&server.id, &Vec::from_iter(tags)).await?;
+        }
+        s.api.describe_server(&server.id, notes).await?;
+        Ok(url.clone())
+    })
+    .await
+}
+
 pub async fn resize(s: &Session, visit: &Visit, server: &Server) -> Outcome {
-    let field = flavor_field(s).await?.hint("The server restarts. Then confirm or revert the resize.");
+    let hint = "The server restarts. Then confirm or revert the resize. A revert discards what was written \
+                to its local disks.";
+    let field = flavor_field(s).await?.hint(hint);
     let (page, form) = SERVERS.item_form(visit, server, "Resize", [field]);
     submit(page, form, async |f| {
         s.api.act_on_server(&server.id, ServerAction::Resize(&f.get("flavor").into())).await?;

@@ -6,7 +6,7 @@ use super::resource::{Outcome, no_page, submit};
 use super::servers::SERVERS;
 use super::session::Session;
 use crate::format::escape;
-use crate::{Cell, Column, Field, Row, Section, Table, Visit};
+use crate::{Cell, Column, Field, Form, Row, Section, Table, Visit};
 use cloud_api::IdOf;
 use cloud_api::compute::servers::Server;
 use cloud_api::network::networks::Network;
@@ -14,6 +14,7 @@ use cloud_api::network::ports::Port;
 use cloud_api::network::routers::Router;
 use cloud_client::{RouterInterface, SubnetSpec};
 use http_core::Fault;
+use std::net::IpAddr;
 
 /// The value of the choice that makes a project's first network.
 const NEW: &str = "new";
@@ -49,6 +50,11 @@ impl NetworkChoice {
         field.value(self.networks.first().map_or(NEW, Item::key))
     }
 
+    /// False for a network whose ports have no security groups.
+    pub fn has_filters(&self, value: &str) -> bool {
+        self.networks.iter().all(|network| network.key() != value || network.port_security_enabled)
+    }
+
     /// The network that a value of [`NetworkChoice::field`] stands for. It is made now if it is new.
     pub async fn resolve(&self, s: &Session, value: &str) -> Result<IdOf<Network>, Fault> {
         match self.networks.first() {
@@ -57,6 +63,30 @@ impl NetworkChoice {
             Some(own) if self.has_own => Ok(own.id.clone()),
             _ => create_first_network(s).await,
         }
+    }
+}
+
+/// The field for the address of a new card.
+pub fn address_field() -> Field {
+    Field::text("address", "Fixed address")
+        .optional()
+        .hint("An address of that network's range. Empty takes a free one.")
+        .about(&["fixed address", "ip address", "fixed ip"])
+}
+
+/// The value of [`address_field`].
+pub fn fixed_address(f: &Form) -> Result<Option<IpAddr>, Fault> {
+    let malformed = |_| Fault::bad_request("The fixed address is no IP address, such as 192.0.2.10.");
+    f.given("address").map(|text| text.parse().map_err(malformed)).transpose()
+}
+
+/// Puts the refusal by Neutron's rule about addresses into words.
+pub fn explain(error: cloud_client::Error) -> Fault {
+    match Fault::from(error) {
+        fault if fault.status == 403 && fault.message.contains("fixed_ips") => Fault::forbidden(
+            "In a shared network, only its owner or an administrator may choose a fixed address.",
+        ),
+        fault => fault,
     }
 }
 
@@ -122,10 +152,12 @@ async fn add(s: &Session, visit: &Visit, server: &Server) -> Outcome {
     let networks = NetworkChoice::load(s).await?;
     let hint = "The card gets the security group \"default\". The guest may need a reboot to set it up.";
 
-    let (page, form) = SERVERS.item_form(visit, server, "Add network card", [networks.field().hint(hint)]);
+    let fields = [networks.field().hint(hint), address_field()];
+    let (page, form) = SERVERS.item_form(visit, server, "Add network card", fields);
     submit(page, form, async |f| {
+        let address = fixed_address(f)?;
         let network = networks.resolve(s, f.get("network")).await?;
-        s.api.attach_interface(&server.id, &network).await?;
+        s.api.attach_interface(&server.id, &network, address).await.map_err(explain)?;
         Ok(SERVERS.url_of(&server.id))
     })
     .await

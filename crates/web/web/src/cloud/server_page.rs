@@ -1,16 +1,16 @@
 //! A server's page, console and log. Its forms are in the modules that `route` names.
 
 use super::images::IMAGES;
-use super::item::{Item, badge, get};
+use super::item::{Item, get};
 use super::resource::{Outcome, no_page};
-use super::servers::{FREQUENT, OPERATIONS, SERVERS, addresses};
+use super::servers::{FREQUENT, OPERATIONS, SERVERS, addresses, in_words, tags};
 use super::session::Session;
-use super::volumes::VOLUMES;
-use super::{server_forms, server_networks, server_snapshots};
-use crate::format::{bytes, escape, humanize};
+use super::{server_clone, server_disks, server_forms, server_hardware, server_networks, server_snapshots};
+use crate::format::{bytes, escape};
 use crate::{Action, Block, Cell, Column, Html, Live, Page, Response, Row, Section, Table, Tone, Visit};
 use askama::Template;
-use cloud_api::compute::history::ActionSummary;
+use cloud_api::compute::hardware::Hardware;
+use cloud_api::compute::history::HistoryEntry;
 use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_api::image::Image;
 use cloud_api::volume::volumes::Volume;
@@ -44,6 +44,10 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
                 ["detach", volume] => server_forms::detach(s, visit, server, volume).await,
                 ["groups"] => server_forms::groups(s, visit, server).await,
                 ["floating"] => server_forms::floating(s, visit, server).await,
+                ["notes"] => server_forms::annotate(s, visit, server).await,
+                ["clone"] => server_clone::form(s, visit, server).await,
+                ["backup"] => super::backups::back_up(s, visit, server).await,
+                ["cds", rest @ ..] => server_disks::route(s, visit, server, rest).await,
                 ["cards", rest @ ..] => server_networks::route(s, visit, server, rest).await,
                 ["snapshots", rest @ ..] => server_snapshots::route(s, visit, server, rest).await,
                 _ => Err(no_page()),
@@ -68,7 +72,7 @@ async fn image(s: &Session, server: &Server) -> Option<Cell> {
     })
 }
 
-async fn facts(s: &Session, server: &Server) -> Block {
+async fn facts(s: &Session, server: &Server, hardware: &Hardware) -> Block {
     let flavor = &server.flavor;
     let size = format!("{} vCPU, {}", flavor.vcpus, bytes(flavor.ram_mib << 20));
 
@@ -76,52 +80,45 @@ async fn facts(s: &Session, server: &Server) -> Block {
     let groups = details.and_then(|details| details.security_groups.as_deref()).unwrap_or_default();
     let groups: BTreeSet<&str> = groups.iter().map(|group| group.name.as_str()).collect();
     let key = details.and_then(|details| details.key_name.as_deref()).unwrap_or_default();
+    let [firmware, tpm] = server_hardware::facts(hardware);
 
     Block::Facts(vec![
         ("Addresses", addresses(server)),
         ("Flavor", Cell::list([Cell::text(&flavor.original_name), Cell::text(size)])),
         ("Image", image(s, server).await.unwrap_or_else(|| Cell::text(""))),
+        firmware,
+        tpm,
         ("Security groups", Cell::list(groups.into_iter().map(Cell::text))),
         ("Key", Cell::text(key)),
         ("Zone", Cell::text(details.map_or("", |details| &details.zone))),
         ("Created", Cell::time(&server.created)),
         ("ID", Cell::code(&server.id)),
+        ("Tags", tags(server)),
+        ("Notes", Cell::text(server.description.as_deref().unwrap_or_default())),
     ])
 }
 
-async fn volumes(s: &Session, server: &Server) -> Result<Table, Fault> {
-    let mut rows = Vec::new();
-    for attachment in s.api.volume_attachments(&server.id).await? {
-        // Another project's volume, which an administrator has attached, cannot be read.
-        let Ok(volume) = s.api.show::<Volume>(&attachment.volume_id).await else { continue };
-
-        let size = Cell::bytes(volume.size_gib << 30);
-        let cells = [VOLUMES.link(&volume), badge(&volume.status), size, Cell::code(attachment.device)];
-        let detach = SERVERS.form_button("Detach", server, &format!("detach/{}", escape(&volume.id)));
-        rows.push(Row::new(volume.key(), cells).action(detach));
-    }
-
-    Ok(Table::new("volumes", &["Name", "Status", "Size", "Device"].map(|c| Column(c, "")), rows))
-}
-
 async fn history(s: &Session, server: &Server) -> Result<Table, Fault> {
-    let row = |event: ActionSummary| {
-        let result = match event.message.filter(|message| !message.is_empty()) {
-            Some(message) => Cell::badge(message, Tone::Bad),
-            None => Cell::text(""),
+    let row = |(place, entry): (usize, HistoryEntry)| {
+        let user = match (entry.user_name, entry.user_id) {
+            (Some(name), _) => Cell::text(name),
+            (None, Some(id)) => Cell::code(id),
+            (None, None) => Cell::text("The cloud"),
+        };
+        let result = match (entry.failure, entry.ended_at) {
+            (Some(why), _) => Cell::list([Cell::badge("Failed", Tone::Bad), Cell::text(why)]),
+            (None, Some(_)) => Cell::text("Done"),
+            (None, None) => Cell::badge("Under way", Tone::Busy),
         };
         Row::new(
-            event.request_id,
-            [Cell::text(humanize(&event.action)), Cell::time(&event.start_time), result],
+            place.to_string(),
+            [Cell::text(in_words(&entry.action)), Cell::time(&entry.started_at), user, result],
         )
     };
 
-    let events = s.api.server_history(&server.id, HISTORY_ROWS).await?;
-    Ok(Table::new(
-        "actions",
-        &["Action", "Time", "Failure"].map(|c| Column(c, "")),
-        events.into_iter().map(row),
-    ))
+    let entries = s.api.named_history(&server.id).await?;
+    let columns = ["Action", "Time", "User", "Result"].map(|name| Column(name, ""));
+    Ok(Table::new("actions", &columns, entries.into_iter().take(HISTORY_ROWS).enumerate().map(row)))
 }
 
 async fn show(s: &Session, server: &Server) -> Outcome {
@@ -146,7 +143,9 @@ async fn show(s: &Session, server: &Server) -> Outcome {
     }
     page = page.menu(rare.into_iter().map(|operation| SERVERS.button(operation, id))).menu([
         form("Rename", "rename"),
+        form("Tags and notes", "notes"),
         form("Resize", "resize"),
+        form("Clone", "clone"),
         form("Save as image", "image"),
         form("Set security groups", "groups"),
         form("Add floating IP", "floating"),
@@ -156,12 +155,20 @@ async fn show(s: &Session, server: &Server) -> Outcome {
         page = page.with(Block::Notice(Tone::Bad, message.to_owned()));
     }
 
+    let hardware = &s.api.server_hardware(&server.id).await?;
+    if let Some(notice) = server_hardware::certificate_notice(hardware) {
+        page = page.with(notice);
+    }
+
+    let (backups, live) = super::backups::server_section(s, server).await;
     let page = page
-        .with(facts(s, server).await)
-        .with(Section::new("Volumes").action(form("Attach volume", "attach")).with(volumes(s, server).await?))
+        .live(live)
+        .with(facts(s, server, hardware).await)
+        .with(server_disks::disk_section(s, server, hardware).await)
+        .with(server_disks::cd_section(s, server, hardware).await)
         .with(server_networks::section(s, server).await?)
         .with(server_snapshots::section(s, server).await?)
-        .with(super::backups::section(s, id).await)
+        .with(backups)
         .with(Section::new("History").with(history(s, server).await?));
     Ok(page.into())
 }

@@ -1,9 +1,10 @@
 //! Servers as a type of resource: their list and their operations. `server_page` has the page of one.
 
 use super::item::{Calls, Item, badge, name_or_id};
-use super::resource::{Listing, Operation, Resource};
+use super::resource::{Listing, Operation, Outcome, Resource, no_page};
+use super::session::Session;
 use crate::format::humanize;
-use crate::{Cell, Column, Row, Tone};
+use crate::{Cell, Column, Row, Table, Tone, Visit};
 use cloud_api::compute::actions::RebootType;
 use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_client::ServerAction;
@@ -14,33 +15,72 @@ const fn action(
     warning: &'static str,
     action: ServerAction<'static>,
 ) -> Operation {
-    Operation { name, label, warning, action: Some(action) }
+    Operation { name, label, warning, is_danger: false, action: Some(action) }
+}
+
+const fn discarding(operation: Operation) -> Operation {
+    Operation { is_danger: true, ..operation }
 }
 
 const START: Operation = action("start", "Start", "The guest boots.", ServerAction::Start);
-const STOP: Operation = action("stop", "Stop", "The guest shuts down. Its disks stay.", ServerAction::Stop);
-const REBOOT: Operation =
-    action("reboot", "Reboot", "The guest is asked to restart.", ServerAction::Reboot(RebootType::Soft));
-const RESET: Operation = action(
+const STOP: Operation = action(
+    "stop",
+    "Stop",
+    "The guest is asked to shut down. If it has not after its time, by default a minute, it loses its power, \
+     and with that what it has not written. Its disks stay.",
+    ServerAction::Stop,
+);
+const REBOOT: Operation = action(
+    "reboot",
+    "Reboot",
+    "The guest is asked to shut down, and boots again. If it has not shut down after its time, by default a \
+     minute, it loses what it has not written.",
+    ServerAction::Reboot(RebootType::Soft),
+);
+const RESET: Operation = discarding(action(
     "reset",
     "Reset",
     "The guest loses what it has not written.",
     ServerAction::Reboot(RebootType::Hard),
-);
+));
 const PAUSE: Operation = action("pause", "Pause", "The guest stands still, in memory.", ServerAction::Pause);
 const UNPAUSE: Operation = action("unpause", "Continue", "The guest runs on.", ServerAction::Unpause);
 const RESUME: Operation = action("resume", "Resume", "The guest runs on.", ServerAction::Resume);
-const SHELVE: Operation =
-    action("shelve", "Shelve", "The guest shuts down, and leaves its host.", ServerAction::Shelve);
+const SHELVE: Operation = action(
+    "shelve",
+    "Shelve",
+    "The guest is stopped, and leaves its host. If it does not shut down in time, it loses what it has not \
+     written. Its disks stay.",
+    ServerAction::Shelve,
+);
 const UNSHELVE: Operation =
     action("unshelve", "Unshelve", "The server gets a host, and boots.", ServerAction::Unshelve);
-const CONFIRM: Operation =
-    action("confirm", "Confirm resize", "The new flavor stays.", ServerAction::ConfirmResize);
-const REVERT: Operation =
-    action("revert", "Revert resize", "The old flavor comes back.", ServerAction::RevertResize);
-const DELETE: Operation = Operation::delete(
-    "Its snapshots go with it, and so do the disks that were made with it. This cannot be undone.",
+const CONFIRM: Operation = action(
+    "confirm",
+    "Confirm resize",
+    "The new flavor stays, and the resize can no longer be reverted.",
+    ServerAction::ConfirmResize,
 );
+const REVERT: Operation = discarding(action(
+    "revert",
+    "Revert resize",
+    "The old flavor comes back, and the local disks go back to the moment of the resize: all that was \
+     written to them since is lost. Volumes keep their data.",
+    ServerAction::RevertResize,
+));
+const MIGRATE: Operation = action(
+    "migrate",
+    "Migrate",
+    "Each running guest moves live, to a host that the cloud chooses. Its history says if it could not.",
+    ServerAction::LiveMigrate { host: None },
+);
+const DELETE: Operation = Operation::delete(
+    "Its local disks, its snapshots and the volumes that were made with it are deleted, with all their data. \
+     So are the keys in its TPM. Its backups stay. This cannot be undone.",
+);
+
+/// The operations in the list of all projects' servers.
+const OF_OPERATOR: [Operation; 5] = [START, STOP, REBOOT, MIGRATE, DELETE];
 
 /// The operations of one server, each with the statuses in which it is offered.
 pub const OPERATIONS: &[(Operation, &[ServerStatus])] = &[
@@ -58,7 +98,7 @@ pub const OPERATIONS: &[(Operation, &[ServerStatus])] = &[
 ];
 
 /// These have buttons of their own. The others are under More.
-pub const FREQUENT: [&str; 3] = [START.name, STOP.name, REBOOT.name];
+pub const FREQUENT: [&str; 5] = [START.name, STOP.name, REBOOT.name, CONFIRM.name, REVERT.name];
 
 pub static SERVERS: Resource = Resource {
     title: "Servers",
@@ -71,6 +111,7 @@ pub static SERVERS: Resource = Resource {
         Column("Status", "vm_state"),
         Column("Addresses", ""),
         Column("Flavor", ""),
+        Column("Tags", ""),
         Column("Created", "created_at"),
     ],
     create: "Create server",
@@ -98,7 +139,10 @@ impl Item for Server {
     fn row(&self) -> Row {
         let flavor = Cell::text(&self.flavor.original_name);
         let created = Cell::time(&self.created);
-        Row::new(&self.id, [SERVERS.link(self), server_status(self), addresses(self), flavor, created])
+        Row::new(
+            &self.id,
+            [SERVERS.link(self), server_status(self), addresses(self), flavor, tags(self), created],
+        )
     }
 
     fn failure(&self) -> Option<&str> {
@@ -109,17 +153,41 @@ impl Item for Server {
 /// The badge of a server's status. It shows the server's task while there is one.
 pub fn server_status(server: &Server) -> Cell {
     match server.details.as_ref().and_then(|details| details.task_state.as_deref()) {
-        Some(task) if server.status != ServerStatus::Error => Cell::badge(humanize(task), Tone::Busy),
+        Some(task) if server.status != ServerStatus::Error => Cell::badge(in_words(task), Tone::Busy),
         _ => badge(server.status.as_str()),
     }
 }
 
 /// The API takes a regular expression.
-fn search(text: &str) -> (&'static str, String) {
+pub fn search(text: &str) -> (&'static str, String) {
     let literal = |c: char| if "\\.+*?()|[]{}^$".contains(c) { format!("\\{c}") } else { c.to_string() };
     ("name", format!("(?i){}", text.chars().take(60).map(literal).collect::<String>()))
 }
 
 pub fn addresses(server: &Server) -> Cell {
     Cell::list(server.addresses.values().flatten().map(|address| Cell::code(&address.addr)))
+}
+
+pub fn tags(server: &Server) -> Cell {
+    Cell::text(server.tags.join(", "))
+}
+
+/// The name of a server's task or action as words.
+pub fn in_words(constant: &str) -> String {
+    humanize(constant).replace(" cd", " CD")
+}
+
+/// Gives the list of all projects' servers its buttons. Each leads to `url/NAME`, for [`operate_on_servers`].
+pub fn with_server_operations(table: Table, url: &str) -> Table {
+    OF_OPERATOR
+        .iter()
+        .map(|operation| operation.button(format!("{url}/{}", operation.name)))
+        .fold(table, Table::bulk)
+}
+
+/// Answers such a button. `list` is the title and the URL of its list.
+pub async fn operate_on_servers(s: &Session, visit: &Visit, name: &str, list: (&str, &str)) -> Outcome {
+    let operations = OF_OPERATOR;
+    let operation = operations.iter().find(|operation| operation.name == name).ok_or_else(no_page)?;
+    SERVERS.operate_under(s, visit, operation, list).await
 }

@@ -4,10 +4,11 @@
 //! vertical line at the left, with a dot on each of its networks.
 
 use super::item::{Item, all, get, tone};
+use super::lan;
 use super::networks::{self, NETWORKS};
 use super::resource::Outcome;
 use super::session::Session;
-use crate::{Html, ListQuery, Visit};
+use crate::{Action, Html, ListQuery, Visit};
 use askama::Template;
 use cloud_api::compute::servers::Server;
 use cloud_api::network::networks::Network;
@@ -145,6 +146,9 @@ pub async fn page(s: &Session, visit: &Visit) -> Outcome {
     found.retain(|network| network.name().to_lowercase().contains(&search));
 
     let mut page = NETWORKS.list_page();
+    if s.is_admin {
+        page = page.action(Action::link(lan::TITLE, NETWORKS.url_of("lan")));
+    }
     if !found.is_empty() {
         page = page.with(Html::of(&picture(s, found).await?));
     }

@@ -157,7 +157,9 @@ pub fn retention_fields(mut keep: Retention) -> Vec<Field> {
         let field = Field::number(name, label, 1).optional();
         let field = match rule {
             "minutely" if *count == 0 => continue,
-            "last" => field.hint("With no number at all, everything is kept."),
+            "last" => field.hint(
+                "Each run deletes what these numbers do not keep. With none at all, everything is kept.",
+            ),
             "daily" => field.hint("The newest of each of so many days."),
             _ => field,
         };

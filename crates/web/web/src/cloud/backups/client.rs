@@ -2,7 +2,7 @@
 
 use crate::cloud::session::Session;
 use crate::format::escape;
-use backup_api::{Backup, BackupResponse, Item, Kind, NewRestore, ROOT, Restore, RestoreResponse};
+use backup_api::{Backup, BackupResponse, Item, Kind, NewRestore, NewRun, ROOT, Restore, RestoreResponse};
 use cloud_api::compute::servers::Server;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::{Method, Request, refusal_message};
@@ -63,6 +63,11 @@ pub async fn start_restore(s: &Session, restore: &NewRestore) -> Result<Restore,
     let body = serde_json::json!(restore).to_string().into();
     let request = Request { body, ..Request::new(Method::Post, format!("{ROOT}/restores")) };
     Ok(decode::<RestoreResponse>(&s.api.send(request).await?)?.restore)
+}
+
+pub async fn start_run(s: &Session, run: &NewRun) -> Result<(), Fault> {
+    let body = serde_json::json!(run).to_string().into();
+    accept(&s.api.send(Request { body, ..Request::new(Method::Post, format!("{ROOT}/runs")) }).await?)
 }
 
 /// False if a saved server or volume was deleted since, or given to another project.

@@ -170,7 +170,7 @@ pub async fn show(s: &Session, backup: &Backup) -> Outcome {
     let facts = vec![
         ("Time", links::time(backup.time)),
         ("Store", Cell::text(&backup.store)),
-        ("Schedule", Cell::text(&backup.schedule)),
+        ("Schedule", super::sections::schedule(backup)),
         ("Size", links::size(&backup.disks)),
         ("ID", Cell::code(&backup.id)),
     ];

@@ -6,9 +6,11 @@ mod client;
 mod files;
 mod links;
 mod lists;
+mod on_request;
 mod restores;
 mod sections;
 
+pub use on_request::{back_up, server_section};
 pub use restores::work;
 pub use sections::{cinder_section, section};
 

@@ -4,7 +4,7 @@ use super::{client, links};
 use crate::cloud::session::Session;
 use crate::format::escape;
 use crate::{Action, Block, Cell, Column, Row, Section, Table, Tone};
-use backup_api::{Backup, Backups, Disk, Store, StoreStatus};
+use backup_api::{Backup, Backups, Disk, ON_REQUEST, Store, StoreStatus};
 use http_core::Fault;
 
 const SECTION_ROWS: usize = 5;
@@ -64,7 +64,7 @@ pub fn backup_table(backups: &[Backup], item_id: &str, exists: bool) -> Table {
 
         let row = Row::new(
             &backup.id,
-            [links::time(backup.time), Cell::text(&backup.store), Cell::text(&backup.schedule), size, id],
+            [links::time(backup.time), Cell::text(&backup.store), schedule(backup), size, id],
         );
         restore_buttons(backup, disk, exists)
             .fold(row, Row::action)
@@ -81,9 +81,18 @@ pub fn backup_table(backups: &[Backup], item_id: &str, exists: bool) -> Table {
     Table::new("stored backups", &columns, backups.iter().map(row)).empty(NONE_YET)
 }
 
-/// For the page of a server or a volume.
+/// What has made a backup.
+pub fn schedule(backup: &Backup) -> Cell {
+    Cell::text(if backup.schedule == ON_REQUEST { "On request" } else { &backup.schedule })
+}
+
+/// For the page of a volume.
 pub async fn section(s: &Session, item_id: &str) -> Section {
-    let section = Section::new("Backups");
+    with_backups(s, Section::new("Backups"), item_id).await
+}
+
+/// Adds the newest backups of a server or a volume.
+pub async fn with_backups(s: &Session, section: Section, item_id: &str) -> Section {
     let path = format!("/backups?item_id={}&limit={SECTION_ROWS}", escape(item_id));
     let Backups { backups, next_marker, stores } = match client::get(s, &path).await {
         Ok(listed) => listed,
