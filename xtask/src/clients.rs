@@ -43,6 +43,7 @@ const FETCHED: &[(&str, &str, Fetch)] = &[
     ("needs-guest-disk", "GUEST_DISK", || crate::guest::build("guest")),
     ("needs-other-services", "OTHER_SERVICES", packages::other_services),
     ("needs-browser", "BROWSER_PYTHON", packages::browser_python),
+    ("needs-secure-boot", "SECURE_BOOT", packages::secure_boot),
     ("needs-python-tools", "PYTHON_TOOLS", packages::python_tools),
 ];
 
@@ -78,6 +79,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-python-tools` | runs tools of PyPI from `$PYTHON_TOOLS` |
 /// | `needs-browser` | drives Chromium with `$BROWSER_PYTHON` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
+/// | `needs-secure-boot` | finds signed loaders, a kernel and `virt-fw-vars` in `$SECURE_BOOT` |
 /// | `needs-iscsi` | runs libiscsi's tools and `tgtd` |
 /// | `needs-s3-client` | runs Debian's boto3 |
 /// | `needs-slow-disk` | builds a FUSE server, and puts a loop device on it |

@@ -284,6 +284,32 @@ pub fn guest_kernel() -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
+const UNPACK_SIGNED: &str = r#"rm -rf root && mkdir root && cd root
+kernel=$(apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: linux-image/linux-image/p')
+apt-get -qq download shim-signed grub-efi-amd64-signed busybox-static "$kernel"
+for deb in *.deb; do dpkg-deb --extract "$deb" . && rm "$deb"; done
+for folder in bin lib; do [ -e $folder ] || ln -s usr/$folder .; done
+(cd lib/modules/*/kernel && rm -rf sound drivers/gpu drivers/media drivers/net/wireless drivers/net/ethernet)
+depmod -b . "$(ls lib/modules)"
+touch whole"#;
+
+/// The folder with `bin/virt-fw-vars`, which Debian 12 has only in its backports. Its `root` has Debian's
+/// signed loaders, and the kernel for real machines: that of [`guest_kernel`] sees no SATA.
+pub fn secure_boot() -> anyhow::Result<PathBuf> {
+    let folder = util::root().join("target/tools/secure-boot");
+    python_environment(&folder, "virt-firmware==26.10")?;
+
+    if !folder.join("root/whole").exists() {
+        ensure(KERNEL_GUEST)?;
+        let mut unpack = Command::new("sh");
+        util::run_limited(
+            unpack.args(["-ec", UNPACK_SIGNED]).current_dir(&folder),
+            Duration::from_secs(600),
+        )?;
+    }
+    Ok(folder)
+}
+
 const FIND_MIRROR: &str =
     "mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | head -n 1)";
 

@@ -21,6 +21,9 @@ fn install(scripts: &[Script]) -> anyhow::Result<()> {
     packages::ensure(&wanted)?;
     packages::guest_kernel()?;
     packages::browser_python()?;
+    if scripts.iter().any(|script| script.has_directive("needs-secure-boot")) {
+        packages::secure_boot()?;
+    }
     Ok(())
 }
 

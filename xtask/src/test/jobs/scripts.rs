@@ -295,6 +295,7 @@ pub const SCRIPTS: &[Row] = &[
     ("web/member", "web cloud host", 300, 0.8),
     ("web/member_down", "web cloud host", 15, 0.3),
     ("web/newcomer", "web cloud host", 130, 0.6),
+    ("web/office", "web ops cloud host", 240, 1.0),
     ("web/operator_tab", "web cloud host ops gateway fs", 130, 0.7),
     ("web/operators", "web cloud host", 40, 0.7),
     ("web/servers", "web cloud host", 90, 0.9),
