@@ -457,6 +457,7 @@ fn waits_for_holder(state: &State, server: &Server) -> bool {
     let waits = |action, name: &String| holders::must_wait(state, action, name);
 
     match job {
+        DiskJob::Remove(_) if server.is_going() && snapshot_disks::is_being_cloned(state, server) => true,
         DiskJob::Remove(names) => names.iter().any(|name| waits(Action::DeleteDisk, name)),
         DiskJob::Make(disks) => disks.iter().any(|disk| disk.anew && waits(Action::RebuildDisk, &disk.name)),
         DiskJob::GoBack { name, .. } => waits(Action::RevertResize, name),

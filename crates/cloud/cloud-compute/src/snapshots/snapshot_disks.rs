@@ -89,6 +89,16 @@ pub fn delete_all(state: &mut State, now: Timestamp, server: &Server) {
     }
 }
 
+/// True while a clone's own disks are being made of this server's.
+pub fn is_being_cloned(state: &State, server: &Server) -> bool {
+    let is_copying = |clone: &Server| {
+        clone.task_state().is_some() && matches!(clone.step(), Some(Step::Disks(DiskJob::Make(_))))
+    };
+
+    let clones = snapshots_of(state, &server.id).into_iter().filter_map(|it| it.for_clone.as_ref());
+    clones.filter_map(|id| state.compute.servers.get(id)).any(is_copying)
+}
+
 /// A new root disk would not have the snapshots, and they would not fit the new image's hardware.
 pub fn check_rebuild(state: &State, server: &Server) -> Result<(), Fault> {
     if snapshots_of(state, &server.id).is_empty() {

@@ -296,6 +296,26 @@ fn a_clone_that_is_refused_leaves_nothing() {
 }
 
 #[test]
+fn a_deleted_source_keeps_its_disks_until_its_clone_has_them() {
+    let mut scene = Scene::default();
+    scene.runs_jobs = false;
+    let twin = begin_clone(&mut scene, "$servers", json!({}));
+    let newest = |scene: &Scene| {
+        scene.open_jobs.iter().rfind(|(_, job)| matches!(job, JobSpec::Disks(_))).unwrap().clone()
+    };
+
+    scene.end_job(newest(&scene).0, JobOutcome::Done);
+    ok(&mut scene, &format!("DELETE {SERVERS}/$servers"));
+    let (copying, job) = newest(&scene);
+    assert!(matches!(job, JobSpec::Disks(DiskJob::Make(_))), "{job:?}");
+
+    scene.end_job(copying, JobOutcome::Done);
+    scene.tick();
+    assert!(matches!(newest(&scene).1, JobSpec::Disks(DiskJob::Remove(_))));
+    assert_eq!(state(&mut scene, &twin)[0], "BUILD");
+}
+
+#[test]
 fn a_clone_that_fails_says_why_and_its_source_goes_on() {
     for failing in 0..2 {
         let mut scene = Scene::default();
