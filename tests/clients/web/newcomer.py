@@ -326,7 +326,8 @@ def load(b: Browser, server: str) -> None:
 
     b.go("Hosts")
     version = subprocess.check_output([os.environ["LOLIGO"], "--version"], text=True).split()[1]
-    expect(b.row(source)).to_contain_text(re.compile(rf"\d+ %.*iB of .*{re.escape(version)}.*2 pending, 1 for security", re.S))
+    reported = re.compile(rf"\d+ %.*iB of .*{re.escape(version)}.*2 pending, 1 for security", re.S)
+    expect(b.page.locator(f'tr[data-key="{source}"]')).to_contain_text(reported)
     look(b, "hosts")
     b.click(source)
     look(b, "host")
