@@ -234,8 +234,10 @@ pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> 
             .await
         }
         "drain" => {
-            let form =
-                confirm(Form::new(visit, "Drain", []), "Disable this host, and move all its servers away?");
+            let form = confirm(
+                Form::new(visit, "Drain", []),
+                "Disable this host, and move its servers away? A running one with a PCI device stays.",
+            );
             if !form.is_valid() {
                 return Ok(page("Drain").with(form).into());
             }

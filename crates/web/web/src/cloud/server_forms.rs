@@ -193,8 +193,9 @@ pub async fn annotate(s: &Session, visit: &Visit, server: &Server) -> Outcome {
 }
 
 pub async fn resize(s: &Session, visit: &Visit, server: &Server) -> Outcome {
-    let hint = "The server restarts. Then confirm or revert the resize. A revert discards what was written \
-                to its local disks.";
+    let hint = "The server restarts, unless both flavors have the same room to grow. Then confirm or revert \
+                the resize. After a restart, a revert discards what was written to its local disks. A flavor \
+                without the server's PCI drive gives that drive up, with its data.";
     let field = flavor_field(s).await?.hint(hint);
     let (page, form) = SERVERS.item_form(visit, server, "Resize", [field]);
     submit(page, form, async |f| {
