@@ -6,6 +6,7 @@ use http_core::{Answer, Method};
 use serde_json::{Value, json};
 
 /// Lists that stock does not page by a marker either. Most are fixed, or have an item for each host or zone.
+/// Of our own, a host has at most 128 PCI devices, and a server keeps its last 100 actions.
 const UNPAGED: &str = "/identity /identity/v3/auth/catalog /identity/v3/auth/system /identity/v3/role_assignments \
     /identity/v3/role_inferences /image /image/versions /volume /volume/v3/$project/os-availability-zone \
     /volume/v3/$project/extensions /volume/v3/$project/resource_filters /volume/v3/$project/os-services \
@@ -16,7 +17,7 @@ const UNPAGED: &str = "/identity /identity/v3/auth/catalog /identity/v3/auth/sys
     /compute/v2.1/os-availability-zone/detail /compute/v2.1/os-services /compute/v2.1/os-server-groups \
     /placement /placement/resource_providers /placement/resource_classes /image/v2/metadefs/resource_types \
     /load-balancer /compute/operator/disks /key-manager/v1/secrets /key-manager/v1/containers \
-    /key-manager/v1/project-quotas";
+    /key-manager/v1/project-quotas /compute/pci-devices /compute/servers/$servers/history";
 
 /// The items of a list, if the answer is one.
 fn items(answer: &Answer) -> Option<Vec<Value>> {
