@@ -1,6 +1,7 @@
 //! A host's knowledge of itself, and of its consoles.
 
 use crate::folder::Folder;
+use crate::host_usage::meminfo_mib;
 use host_state::{Facts, Question, QuestionKind};
 use serde_json::{Value, json};
 use std::fs::File;
@@ -11,17 +12,6 @@ use uuid::Uuid;
 /// Bytes of JSON for all replies in one request. It is Nova's `MAX_CONSOLE_BYTES`, and the cloud takes a body
 /// of that size.
 pub const REPLY_BYTES: usize = 100 << 10;
-
-/// A line of `/proc/meminfo`, in MiB.
-pub fn meminfo_mib(text: &str, name: &str) -> Option<u64> {
-    let line = text.lines().find_map(|l| l.strip_prefix(name))?;
-    Some(line.split_whitespace().next()?.parse::<u64>().ok()? / 1024)
-}
-
-/// The memory that programs could still get without swapping.
-pub fn available_mib() -> Option<u64> {
-    meminfo_mib(&std::fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")
-}
 
 /// This host, for the cloud.
 pub fn facts() -> Facts {

@@ -1,6 +1,5 @@
 //! Samples the host's own processors, memory, disks and network cards.
 
-use crate::host::meminfo_mib;
 use host_state::usage::Sample;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,6 +8,17 @@ use std::path::{Path, PathBuf};
 const TICK_NS: u64 = 10_000_000;
 /// `/sys/block` counts in these, whatever a disk's own sectors are.
 const SECTOR: u64 = 512;
+
+/// A line of `/proc/meminfo`, in MiB.
+pub fn meminfo_mib(text: &str, name: &str) -> Option<u64> {
+    let line = text.lines().find_map(|l| l.strip_prefix(name))?;
+    Some(line.split_whitespace().next()?.parse::<u64>().ok()? / 1024)
+}
+
+/// The memory that programs could still get without swapping.
+pub fn available_mib() -> Option<u64> {
+    meminfo_mib(&std::fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")
+}
 
 fn numbers(text: &str) -> Vec<u64> {
     text.split_whitespace().filter_map(|word| word.parse().ok()).collect()

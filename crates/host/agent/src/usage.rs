@@ -140,7 +140,7 @@ pub async fn record(
 
         if reports_load.get() {
             let first = if reports.is_empty() { HostLoad::default() } else { reports.remove(0) };
-            reports.insert(0, HostLoad { available_mib: crate::host::available_mib(), status, ..first });
+            reports.insert(0, HostLoad { available_mib: host_usage::available_mib(), status, ..first });
             report(&cloud, reports).await;
         }
     }

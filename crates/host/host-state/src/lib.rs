@@ -67,8 +67,8 @@ pub struct DesiredHostState {
     /// The host sends [`usage::HostLoad`]. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reports_load: bool,
-    /// The devices that servers have claimed, also those that are not in [`DesiredHostState::servers`] now. With
-    /// a list, the host reports [`AgentReport::pci_devices`]. From format level 5 on.
+    /// The devices that servers have claimed, also those that are not in [`DesiredHostState::servers`] now.
+    /// With a list, the host reports [`AgentReport::pci_devices`]. From format level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pci_claims: Option<Vec<pci::PciAssignment>>,
     /// The cloud has no other host, not even a fenced one. From format level 5 on.

@@ -16,6 +16,7 @@ mod loads;
 mod migration;
 mod ordered_start;
 mod pci;
+mod pci_claims;
 mod rebalancing;
 mod rows;
 mod server;

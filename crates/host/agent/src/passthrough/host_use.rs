@@ -177,7 +177,7 @@ impl<'a> HostUse<'a> {
     }
 
     /// Why the server that has a device cannot get it now. Idle volumes are no reason: at its boot, a host
-    /// activates those that a guest has made. Nor are an OSD's marks on a drive that is known to be the guest's.
+    /// activates those that a guest has made. Nor are an OSD's marks on a drive that is surely its own.
     pub fn obstacle_to_start(&self, functions: &[PciFunction], is_identified: bool) -> Option<String> {
         // Only this finds ZFS, and a program that has a raw device. A scan must not do it: for that moment,
         // nobody else could take the drive.

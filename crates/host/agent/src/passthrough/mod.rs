@@ -3,7 +3,7 @@
 //! - `inventory`: the devices, by sysfs. `host_use`: whether the host needs one itself.
 //! - `vfio`: takes devices from the host's drivers, and gives them back.
 //!
-//! A driver can take seconds to let go of a device, and a dying drive never answers. So a thread does all that.
+//! A driver can take seconds to let go of a device, and a dying drive never answers. So a thread does that.
 
 mod host_use;
 mod inventory;
@@ -130,8 +130,8 @@ impl Worker {
         }
     }
 
-    /// A stopped server keeps its devices from the host, too. Otherwise the host would activate the volumes and
-    /// arrays that the guest has made on its drives.
+    /// A stopped server keeps its devices from the host, too. Otherwise the host would activate the volumes
+    /// and arrays that the guest has made on its drives.
     fn keep(&mut self, claims: Vec<PciAssignment>) {
         for claim in &claims {
             if let Err(e) = self.vfio.take(claim) {

@@ -17,8 +17,8 @@ pub const DRIVER: &str = "vfio-pci";
 
 pub struct Vfio {
     root: Root,
-    /// The functions that an agent has checked and taken since this boot. One that the operator has bound to VFIO
-    /// stays so.
+    /// The functions that an agent has checked and taken since this boot. One that the operator has bound to
+    /// VFIO stays so.
     taken: BTreeSet<PciAddress>,
     boot_id: String,
     file: StateFile,
@@ -50,7 +50,7 @@ impl Vfio {
         self.root.driver(address).as_deref() == Some(DRIVER)
     }
 
-    /// Makes a device ready for its guest, if it is still the one that was offered, and the host can spare it.
+    /// Makes a device ready for its guest, if it is still the offered one, and the host can spare it.
     pub fn take(&mut self, PciAssignment { alias, functions }: &PciAssignment) -> anyhow::Result<()> {
         let Some(address) = functions.first().map(|function| function.address) else {
             bail!("The host has no PCI device of the alias {alias} for the server.");
