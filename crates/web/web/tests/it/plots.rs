@@ -22,12 +22,14 @@ fn hours_take_no_more_points_than_minutes() {
 
 #[test]
 fn a_plot_has_clock_times_and_the_value_of_each_point() {
-    let plot = plot(3600, [40, 60].into_iter());
-    assert_eq!(plot.lines[0].values, "40=40;60=60;");
+    let start = 1_800_000_000;
+    let series = [("", vec![(start + 40, 40.0), (start + 60, 60.0)])];
+    let plot = Window { start, seconds: 3600, interval: 5 }.plot("", Unit::Count, &series);
+    assert_eq!(plot.lines[0].values, "1800000040=40;1800000060=60;");
 
     let html = Html::of(&Plots { span: "1 hour", plots: vec![plot] }).to_string();
     assert!(
-        html.contains(r#"<time datetime="1970-01-01T00:30:00Z" data-format="clock">00:30 UTC<"#),
+        html.contains(r#"<time datetime="2027-01-15T08:30:00Z" data-format="clock">08:30 UTC<"#),
         "{html}"
     );
 }
