@@ -87,5 +87,8 @@ pub fn command(layout: &Layout, daemon: &str) -> anyhow::Result<Command> {
     let mut c = Command::new("unshare");
     c.args(["--mount", "--propagation", "slave", "sh", "-euc", &script]).arg(layout.dir.join("libvirt"));
     c.args([daemon, "--pid-file"]).arg(layout.pid_file(daemon));
+
+    // libvirtd runs swtpm_setup as another user, who may not write to root's own temporary directory.
+    c.env_remove("TMPDIR");
     Ok(c)
 }
