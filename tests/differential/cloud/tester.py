@@ -28,7 +28,7 @@ RECORDED_LONG = Path(__file__).with_name("recorded_long.jsonl")
 NOT_SHARED = re.compile(
     r"compute \w+ /(?!v2|$).*|compute POST /v2.1/os-volumes_boot"
     r"|identity .*(OS-FEDERATION.*|/totp|/OS-INHERIT/projects/.*/roles/inherited_to_projects)"
-    r"|image \w+ /(v2/uploads|v2/info/stores.*|v2|\{anything\})"
+    r"|image \w+ /(v2/uploads|v2/info/stores.*|v2/info/catalog|v2|\{anything\})"
     r"|network .*/default-security-group-rules.*"
     r"|placement (PUT|POST|DELETE) .*"
 )
