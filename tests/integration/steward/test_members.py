@@ -62,14 +62,6 @@ def saved_volume(admin, owner, name, byte, store="near"):
     return volume, admin.save(f"volume:{volume}", store)
 
 
-@pytest.fixture(scope="session")
-def shared_admin(shared_cloud, shared_cluster):
-    shared_cluster.up("--steward")
-    admin = User(shared_cloud.openrc)
-    admin.add_flavor()
-    return admin
-
-
 @pytest.fixture
 def near(cluster, tmp_path):
     store = Store(tmp_path / "near", tmp_path / "key")

@@ -5,19 +5,11 @@ import time
 
 import pytest
 
-from harness.backups import API, NEVER, SERVERS, Store, User, assert_has, await_next_second, write
+from harness.backups import API, NEVER, SERVERS, Store, assert_has, await_next_second, write
 from harness.cloud import IMAGES
 from harness.cluster import loligo
 from harness.dashboard import Client
 from harness.wait import wait_for, wait_until
-
-
-@pytest.fixture(scope="session")
-def shared_admin(shared_cloud, shared_cluster):
-    shared_cluster.up("--steward")
-    admin = User(shared_cloud.openrc)
-    admin.add_flavor()
-    return admin
 
 
 @pytest.fixture
