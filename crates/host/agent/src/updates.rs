@@ -2,11 +2,14 @@
 
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 /// They change with each installation, and with each `apt update`.
 const WATCHED: [&str; 2] = ["/var/lib/dpkg/status", "/var/lib/apt/lists"];
+
+/// `apt` takes seconds of a processor, which a host that starts needs for its guests.
+const FIRST_DELAY: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Updates {
@@ -42,6 +45,7 @@ pub fn needs_reboot() -> bool {
 
 #[derive(Default)]
 pub struct UpdateWatch {
+    first_poll: Option<Instant>,
     /// When the [`WATCHED`] files had changed, as of the last simulation.
     seen: Option<[Option<SystemTime>; 2]>,
     running: Option<JoinHandle<Option<Updates>>>,
@@ -51,6 +55,10 @@ pub struct UpdateWatch {
 impl UpdateWatch {
     /// The last result. It never waits for `apt`, which runs again only after a change.
     pub async fn poll(&mut self) -> Option<Updates> {
+        if self.first_poll.get_or_insert_with(Instant::now).elapsed() < FIRST_DELAY {
+            return None;
+        }
+
         if let Some(finished) = self.running.take_if(|task| task.is_finished()) {
             self.last = finished.await.ok().flatten();
         }
