@@ -174,6 +174,9 @@ impl<'a> Decoder<'a> {
         if n > have {
             return Err(DencError::Short { what: "bytes", need: n, have });
         }
+        if n == 0 {
+            return Ok(Bytes::new());
+        }
 
         let b = self.bytes.slice(self.pos..self.pos + n);
         self.pos += n;

@@ -75,6 +75,12 @@ impl Encoder {
         Bytes::from(self.buf)
     }
 
+    /// As [`Encoder::finish`], for bytes that nobody shares.
+    #[inline]
+    pub fn into_vec(self) -> Vec<u8> {
+        self.buf
+    }
+
     /// Appends raw bytes, without a length.
     #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
@@ -136,7 +142,9 @@ impl Encoder {
     #[inline]
     pub fn blob(&mut self, bytes: &[u8]) {
         self.count(bytes.len());
-        self.raw(bytes);
+        if !bytes.is_empty() {
+            self.raw(bytes);
+        }
     }
 
     /// Appends any encodable value.
@@ -149,8 +157,7 @@ impl Encoder {
     /// writes.
     #[inline]
     pub fn versioned(&mut self, version: u8, compat: u8, body: impl FnOnce(&mut Self)) {
-        self.u8(version);
-        self.u8(compat);
+        self.raw(&[version, compat]);
         self.length_prefixed(body);
     }
 

@@ -8,7 +8,6 @@ pub mod envelope;
 pub mod fs;
 pub mod fuzz;
 pub mod kinds;
-pub mod known_crc;
 pub mod limping;
 pub mod loads;
 mod macros;

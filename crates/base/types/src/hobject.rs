@@ -11,7 +11,6 @@ use std::hash::{Hash, Hasher};
 
 /// An object of a pool with its hash and snapshot (`hobject_t`). Orders as Ceph does: bit-reversed hash
 /// first, so that a PG's objects are one contiguous range and a split halves it.
-#[derive(Clone)]
 pub struct HObject {
     /// Locator key when it differs from the name, else empty.
     pub key: Bytes,
@@ -84,6 +83,15 @@ impl HObject {
 
     fn bitwise_key(&self) -> u64 {
         if self.max { 1 << 32 } else { self.hash.reverse_bits() as u64 }
+    }
+}
+
+impl Clone for HObject {
+    /// Key and namespace are mostly empty, and a clone of `Bytes` is an indirect call even then.
+    #[inline]
+    fn clone(&self) -> HObject {
+        let share = |bytes: &Bytes| if bytes.is_empty() { Bytes::new() } else { bytes.clone() };
+        HObject { key: share(&self.key), name: share(&self.name), nspace: share(&self.nspace), ..*self }
     }
 }
 

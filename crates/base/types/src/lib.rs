@@ -18,6 +18,7 @@ pub mod hobject;
 pub mod host_identity;
 pub mod ids;
 pub mod interval_set;
+pub mod known_crc;
 pub mod lock;
 pub mod logentry;
 pub mod mdsmap;

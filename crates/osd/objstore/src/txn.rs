@@ -254,9 +254,15 @@ impl Transaction {
     /// stay the reference-counted slices they were (socket to journal and replicas without a copy).
     /// Small payloads beside a bulk one stay in the metadata part, or a message would copy all to join them.
     pub fn encode_split(&self) -> (Bytes, Vec<Bytes>) {
-        let bulk = self.bulk_write().map(|(index, _)| index);
+        let mut e = Encoder::new(Features::ALL);
         let mut data = Vec::new();
-        let mut e = Encoder::with_capacity(Features::ALL, 768);
+        self.append_split(&mut e, &mut data);
+        (e.finish(), data)
+    }
+
+    /// Appends the two parts of [`Transaction::encode_split`] to those of a message.
+    pub fn append_split(&self, e: &mut Encoder, data: &mut Vec<Bytes>) {
+        let bulk = self.bulk_write().map(|(index, _)| index);
         e.versioned(1, 1, |e| {
             e.count(self.ops.len());
             for (index, op) in self.ops.iter().enumerate() {
@@ -274,7 +280,6 @@ impl Transaction {
                 }
             }
         });
-        (e.finish(), data)
     }
 
     /// Reads what [`Transaction::encode_split`] wrote; `data` is all payloads back to back, shared, not

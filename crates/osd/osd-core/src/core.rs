@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use types::osdmap::OsdMap;
-use types::{Epoch, OsdId, SpgId, Utime};
+use types::{Epoch, OsdId, SpgId, Utime, known_crc};
 
 /// How far the OSD is in joining the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,7 +158,7 @@ pub struct OsdCore {
     /// Peers' messages for PGs that we do not have, until a newer map came. Nobody repeats a dropped one.
     pub(crate) held: VecDeque<(OsdId, pg::PgMessage)>,
     /// Acknowledgements that this event made due: those for one OSD leave as one message.
-    pub(crate) acks: BTreeMap<OsdId, Vec<pg::PgAck>>,
+    pub(crate) acks: Vec<(OsdId, pg::PgAck)>,
     /// Messages between two shards of a PG that are both here.
     pub(crate) loopback: VecDeque<Message>,
     /// Requests that a shard has handed back, because another one here leads now.
@@ -343,7 +343,7 @@ impl OsdCore {
             waiting: VecDeque::new(),
             cold_reads: BTreeMap::new(),
             held: VecDeque::new(),
-            acks: BTreeMap::new(),
+            acks: Vec::new(),
             loopback: VecDeque::new(),
             redirected: Vec::new(),
             pg_dropped: false,
@@ -421,6 +421,13 @@ impl OsdCore {
         (self.now, self.mono) = (now, mono);
         self.tracker.event_begins();
         std::mem::swap(&mut self.out, effects);
+
+        // The store and the messages to the replicas need the checksum that the messenger has verified.
+        let _loan = match &event {
+            OsdEvent::Message { msg, .. } => msg.data_crc.map(|crc| known_crc::lend(&msg.data, crc)),
+            _ => None,
+        };
+
         match event {
             OsdEvent::Message { session, net: Net::Public, msg } if msg.header.kind == MOsdOp::KIND => {
                 if self.on_osd_op(session, &msg, store) == OpPath::General {

@@ -11,7 +11,7 @@ use pg::{
     ClientReply, ClusterMap, Member, Pg, PgAck, PgAcks, PgCtx, PgEffect, PgEvent, PgHistory, PgInit,
     PgMessage, PgMsg,
 };
-use types::{Epoch, OsdId, PgId, ShardId, SpgId};
+use types::{Epoch, OsdId, PgId, ShardId, SpgId, known_crc};
 
 impl OsdCore {
     pub(crate) fn pg_init(&self, pgid: SpgId) -> PgInit {
@@ -124,7 +124,7 @@ impl OsdCore {
         match effect {
             PgEffect::SendToPeer { peer, epoch, msg: PgMsg::RepOpAck(ack) } => {
                 let ack = PgAck { pgid: SpgId { shard: peer.shard, ..pgid }, from: pgid.shard, epoch, ack };
-                self.acks.entry(peer.osd).or_default().push(ack);
+                self.acks.push((peer.osd, ack));
             }
             PgEffect::SendToPeer { peer, epoch, msg } => self.send_pg(pgid, &[peer], epoch, msg),
             PgEffect::SendToPeers { peers, epoch, msg } => self.send_pg(pgid, &peers, epoch, msg),
@@ -198,35 +198,35 @@ impl OsdCore {
         }
 
         let pgid = SpgId { shard: first.shard, ..from };
-        let msg =
+        let mut msg =
             PgMessage { pgid, from: from.shard, epoch, body }.within(self.level, self.cfg.pg.front_bytes_max);
-        for Member { osd, .. } in peers {
+        msg.data_crc = known_crc::recall(&msg.data);
+
+        for (peer, msg) in peers.iter().zip(std::iter::repeat_n(msg, peers.len())) {
             // Messages of a PG keep their order.
-            if let Some(acks) = self.acks.remove(osd) {
-                self.send_acks(*osd, acks);
-            }
-            self.send_cluster(*osd, msg.clone());
+            self.send_acks(peer.osd);
+            self.send_cluster(peer.osd, msg);
         }
     }
 
     /// Acknowledgements leave at the end of the event that made them due.
     pub(crate) fn settle_acks(&mut self, store: &dyn ObjectStore) {
-        while let Some((osd, acks)) = self.acks.pop_first() {
-            self.send_acks(osd, acks);
+        while let Some(&(osd, _)) = self.acks.first() {
+            self.send_acks(osd);
             if self.space.is_due(osd) {
                 self.reserve_space(osd, store.statfs().available);
             }
         }
     }
 
-    fn send_acks(&mut self, osd: OsdId, mut acks: Vec<PgAck>) {
+    fn send_acks(&mut self, osd: OsdId) {
         const ACK_BYTES_MAX: usize = 128;
-        let acks_max = self.cfg.pg.front_bytes_max / ACK_BYTES_MAX;
+        let acks_max = (self.cfg.pg.front_bytes_max / ACK_BYTES_MAX).max(1);
 
-        let rest = acks.split_off(acks.len().min(acks_max));
-        self.send_cluster(osd, Message::new(&PgAcks { acks }, Self::features()));
-        if !rest.is_empty() {
-            self.send_acks(osd, rest);
+        while self.acks.iter().any(|(to, _)| *to == osd) {
+            let due = self.acks.extract_if(.., |(to, _)| *to == osd).take(acks_max);
+            let acks = due.map(|(_, ack)| ack).collect();
+            self.send_cluster(osd, Message::new(&PgAcks { acks }, Self::features()));
         }
     }
 

@@ -10,12 +10,11 @@ use crate::api::{OpEnv, ReadObject};
 use crate::context::store_errno;
 use crate::interval::IntervalSet;
 use bytes::{Bytes, BytesMut};
-use messages::known_crc;
 use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use types::{Errno, HObject};
+use types::{Errno, HObject, known_crc};
 
 /// Room for what a store reads round a range that does not begin and end with its units.
 const UNIT_SLACK: usize = 2 * 4096;

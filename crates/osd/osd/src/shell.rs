@@ -21,9 +21,11 @@ use runtime::program::answer_tell;
 use runtime::{Process, StepDetector, System, Turns};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::os::fd::OwnedFd;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -107,7 +109,7 @@ pub struct Shell {
     /// Wakes the loop when it has to stop or to tick sooner.
     pub changed: Notify,
     /// Wakes [`Shell::flush_turns`].
-    turn_end: Rc<Notify>,
+    flusher: Cell<Option<Waker>>,
     flush_wanted: Cell<bool>,
     loaded_until: Cell<Option<Duration>>,
     idle_poll: RefCell<IdlePoll>,
@@ -151,7 +153,7 @@ impl Shell {
             process: OnceCell::new(),
             tell_commands: Turns::default(),
             changed: Notify::new(),
-            turn_end: Rc::new(Notify::new()),
+            flusher: Cell::new(None),
             flush_wanted: Cell::new(false),
             loaded_until: Cell::new(None),
             idle_poll: RefCell::default(),
@@ -188,17 +190,23 @@ impl Shell {
     /// Asks for a flush behind all tasks that are ready now: what several sockets brought then leaves
     /// together.
     fn end_turn(&self) {
-        if !self.flush_wanted.replace(true) {
-            self.turn_end.notify_one();
+        self.flush_wanted.set(true);
+        if let Some(flusher) = self.flusher.take() {
+            flusher.wake();
         }
     }
 
     /// The task that flushes at the end of each turn.
     pub async fn flush_turns(shell: Weak<Shell>) {
-        let Some(turn_end) = shell.upgrade().map(|s| s.turn_end.clone()) else { return };
-        loop {
-            turn_end.notified().await;
-            let Some(shell) = shell.upgrade() else { return };
+        let turn_ended = |cx: &mut Context<'_>| match shell.upgrade() {
+            Some(shell) if !shell.flush_wanted.get() => {
+                shell.flusher.set(Some(cx.waker().clone()));
+                Poll::Pending
+            }
+            shell => Poll::Ready(shell),
+        };
+
+        while let Some(shell) = poll_fn(turn_ended).await {
             if shell.is_loaded() {
                 // The runtime polls its sockets once more. What they bring shares the sends and the record.
                 tokio::task::yield_now().await;
@@ -265,8 +273,8 @@ impl Shell {
     fn gather(&self, event: OsdEvent) {
         let Some(core) = self.core.get() else { return };
         self.idle.borrow_mut().event();
-        if !self.events.enter(event) {
-            return;
+        if !self.events.begin() {
+            return self.events.add(event);
         }
 
         // Any event can have any effect, since paced jobs go on at its end. That is too rare for a test.
@@ -276,29 +284,34 @@ impl Shell {
             m.hold();
         }
 
+        self.handle(core, event);
         while let Some(event) = self.events.next() {
-            let mut effects = self.effects.take();
-            {
-                let mut store = self.store.borrow_mut();
-                let mut core = core.borrow_mut();
-                let reads_before = core.op_counters().r.count;
-                core.handle((self.env.now(), System::mono()), event, &mut *store, &mut effects);
-                if core.wants_end() {
-                    core.handled(self.env.now());
-                }
-                if core.op_counters().r.count > reads_before {
-                    store.note_client_reads();
-                }
-            }
-
-            for e in effects.drain(..) {
-                self.perform(e);
-            }
-            self.effects.replace(effects);
+            self.handle(core, event);
         }
 
         while let Some((session, tid, command)) = self.tell_commands.next() {
             self.answer_tell(session, tid, &command);
+        }
+    }
+
+    fn handle(&self, core: &RefCell<OsdCore>, event: OsdEvent) {
+        // Only the outermost `gather` comes here.
+        let mut effects = self.effects.borrow_mut();
+        {
+            let mut store = self.store.borrow_mut();
+            let mut core = core.borrow_mut();
+            let reads_before = core.op_counters().r.count;
+            core.handle((self.env.now(), System::mono()), event, &mut *store, &mut effects);
+            if core.wants_end() {
+                core.handled(self.env.now());
+            }
+            if core.op_counters().r.count > reads_before {
+                store.note_client_reads();
+            }
+        }
+
+        for effect in effects.drain(..) {
+            self.perform(effect);
         }
     }
 

@@ -480,9 +480,7 @@ impl RepOp {
             e.u64(self.seq);
             e.put(&self.entries);
 
-            let (meta, mut payloads) = self.txn.encode_split();
-            e.put(&meta);
-            data.append(&mut payloads);
+            e.length_prefixed(|e| self.txn.append_split(e, data));
             e.put(&self.trim_to);
             e.put(&self.counters);
             e.u64(self.last_user_version);

@@ -369,10 +369,13 @@ impl Pg {
             ctx.budget.note_client(ctx.mono);
         }
 
-        let routine = matches!(
-            event,
-            PgEvent::ClientOp(_) | PgEvent::Message { msg: PgMsg::RepOpAck(_) | PgMsg::ShardData(_), .. }
-        );
+        let routine = match &event {
+            PgEvent::ClientOp(_) | PgEvent::Message { msg: PgMsg::RepOpAck(_) | PgMsg::ShardData(_), .. } => {
+                true
+            }
+            PgEvent::Committed(_) => self.is_write_next(),
+            _ => false,
+        };
 
         match event {
             PgEvent::AdvMap(map) => self.adv_map(ctx, map),
@@ -498,6 +501,11 @@ impl Pg {
         }
     }
 
+    /// True if the oldest transaction in the queue is a write of ours, and nothing else waits for it.
+    fn is_write_next(&self) -> bool {
+        self.pending.front().is_some_and(|oldest| matches!(oldest.actions[..], [OnCommit::LocalOp(_)]))
+    }
+
     /// The transaction `token` is durable. So are all before it, since the store commits in order.
     fn committed(&mut self, ctx: &mut PgCtx<'_>, token: CommitToken) {
         while self.pending.front().is_some_and(|pending| pending.token <= token) {
@@ -521,7 +529,10 @@ impl Pg {
     fn on_commit(&mut self, ctx: &mut PgCtx<'_>, action: OnCommit) {
         match action {
             OnCommit::Send(peer, msg) => self.send(ctx, peer, *msg),
-            OnCommit::Ack(peer, ack) => self.send(ctx, peer, PgMsg::RepOpAck(ack)),
+            OnCommit::Ack(peer, ack) => {
+                let epoch = self.map.epoch();
+                ctx.out.push(PgEffect::SendToPeer { peer, epoch, msg: PgMsg::RepOpAck(ack) });
+            }
             OnCommit::LocalOp(seq) => self.op_acked(ctx, self.whoami, seq),
             OnCommit::Activated => self.activated(ctx, self.whoami),
             OnCommit::Pulled(oid) => self.pulled(ctx, &oid),

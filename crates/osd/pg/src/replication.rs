@@ -16,6 +16,7 @@ use crate::pg::{OnCommit, Pg};
 use crate::primary_state::{AfterCommit, InFlight};
 use crate::space::Cost;
 use objstore::{StoreError, Transaction, TxnOp};
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use types::{EVersion, HObject, SpgId};
 
@@ -261,9 +262,11 @@ impl Pg {
         self.primary.committed_to = self.primary.committed_to.max(write.version);
 
         // If a newer write of the object is in flight, reads go on waiting for that one.
-        for head in &write.heads {
-            if self.primary.last_change.get(head) == Some(&write.seq) {
-                self.primary.last_change.remove(head);
+        for head in write.heads {
+            if let Entry::Occupied(newest) = self.primary.last_change.entry(head)
+                && *newest.get() == write.seq
+            {
+                newest.remove();
             }
         }
 

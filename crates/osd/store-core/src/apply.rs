@@ -11,7 +11,7 @@ use crate::codec::StoredPart;
 use crate::device::{UNIT_BYTES, UnitWrite, whole_units};
 use crate::journal::{JournalOp, Seg, TxnWriter};
 use crate::keys;
-use crate::node::{CHUNK_UNITS, Chunk, Node, Slot, UnitLocation};
+use crate::node::{CHUNK_UNITS, Chunk, MemUnit, Node, UnitLocation};
 use crate::omap_key::OmapKey;
 use crate::state::{Bases, Name, State, UnitData, Waiting, chunk_of, split_unit};
 use crate::usage::Usage;
@@ -204,12 +204,11 @@ impl State {
             let skip = (at % UNIT_BYTES) as usize;
             let n = (UNIT_BYTES as usize - skip).min(data.len() - done);
 
-            // A piece that stays in memory must not keep a whole receive buffer alive.
-            let piece = Bytes::copy_from_slice(&data[done..done + n]);
+            let piece = &data[done..done + n];
             if n == UNIT_BYTES as usize {
-                self.set_unit(object_id, unit, UnitLocation::Hole, Some(piece))?;
+                self.set_unit(object_id, unit, UnitLocation::Hole, Some(MemUnit::copy_of(piece)))?;
             } else {
-                self.patch_unit(object_id, unit, skip, &piece)?;
+                self.patch_unit(object_id, unit, skip, piece)?;
             }
 
             done += n;
@@ -231,7 +230,7 @@ impl State {
         };
 
         new[skip..skip + piece.len()].copy_from_slice(piece);
-        self.set_unit(object_id, unit, UnitLocation::Hole, Some(new.freeze()))
+        self.set_unit(object_id, unit, UnitLocation::Hole, Some(MemUnit::new(new.freeze())))
     }
 
     /// Makes a range a hole; the object's size stays.
@@ -243,8 +242,13 @@ impl State {
         }
 
         self.load_chunks(object_id, chunk_of(off), chunk_of(end - 1))?;
-        let indices: Vec<u32> =
-            self.node(object_id).chunks.range(chunk_of(off)..=chunk_of(end - 1)).map(|(i, _)| *i).collect();
+        let indices: Vec<u32> = self
+            .node(object_id)
+            .chunks
+            .range(chunk_of(off)..=chunk_of(end - 1))
+            .iter()
+            .map(|(i, _)| *i)
+            .collect();
         let size = self.node(object_id).rec.size;
         for idx in indices {
             let Some(chunk) = self.chunk(object_id, idx)? else { continue };
@@ -464,7 +468,7 @@ impl State {
         let source = self.node(from);
         let rec = source.rec.clone();
         let mut chunks = source.chunks.clone();
-        for (idx, chunk) in chunks.iter_mut().filter_map(|(idx, slot)| Some((*idx, slot.chunk.as_mut()?))) {
+        for (idx, chunk) in chunks.iter_mut().filter_map(|(idx, slot)| Some((idx, slot.chunk.as_mut()?))) {
             self.deferred_units += chunk.mem_units().len() as u64;
             new.units += chunk.allocated() as i64;
             for i in 0..CHUNK_UNITS {
@@ -491,10 +495,11 @@ impl State {
         own.object_id = to;
         node.rec = Rc::new(own);
         node.rec_gen = cur;
-        node.chunks = chunks
-            .into_iter()
-            .map(|(i, s)| (i, Slot { chunk: s.chunk, generation: cur, was_plain: false }))
-            .collect();
+        for slot in chunks.values_mut() {
+            slot.generation = cur;
+            slot.was_plain = false;
+        }
+        node.chunks = chunks;
         node.active.map.extend(pairs.into_iter().map(|(k, v)| (OmapKey::new(&k), Some(v))));
         Ok(())
     }
@@ -569,7 +574,7 @@ impl State {
 
         let location = self.clone_location(object_id, idx, &chunk, i)?;
         self.count(object_id, Usage { shared: location.unit().is_some().into(), ..Usage::default() });
-        Ok(Part::Unit(location, chunk.mem(i).cloned()))
+        Ok(Part::Unit(location, chunk.mem_unit(i).cloned()))
     }
 
     /// The location of a unit's copy: the same, shared, or none yet if its bytes are in memory.
@@ -605,7 +610,7 @@ impl State {
 }
 
 enum Part {
-    Unit(UnitLocation, Option<Bytes>),
+    Unit(UnitLocation, Option<MemUnit>),
     Compressed(Rc<Blob>, u8),
     Bytes(Bytes),
     Bad,

@@ -9,7 +9,7 @@
 //! forgotten.
 
 use crate::device::UNIT_BYTES;
-use crate::node::{BlobUse, CHUNK_UNITS, Chunk, UnitLocation};
+use crate::node::{BlobUse, CHUNK_UNITS, Chunk, MemUnit, UnitLocation};
 use crate::state::State;
 use crate::waste::Note;
 use objstore::{CollId, Fetch, StoreError};
@@ -117,9 +117,9 @@ impl State {
 
         // A miss must not leave the change half done.
         self.io.begin_blocking();
-        let moved = units
-            .into_iter()
-            .try_for_each(|(unit, bytes)| self.set_unit(object_id, unit, UnitLocation::Hole, Some(bytes)));
+        let moved = units.into_iter().try_for_each(|(unit, bytes)| {
+            self.set_unit(object_id, unit, UnitLocation::Hole, Some(MemUnit::new(bytes)))
+        });
         self.io.end_blocking();
         moved
     }

@@ -290,7 +290,7 @@ impl State {
                 objects.push((node.space, node.oid.clone(), Some(node.rec.clone()), old));
             }
 
-            for (&idx, slot) in node.chunks.iter_mut().filter(|(_, s)| s.generation == generation) {
+            for (idx, slot) in node.chunks.iter_mut().filter(|(_, s)| s.generation == generation) {
                 let chunk = slot.chunk.clone();
                 let plain = chunk.as_ref().filter(|chunk| chunk.is_plain());
                 let is_small = plain.is_some_and(|chunk| chunk.changed().count_ones() <= NEW_UNITS_MAX);
@@ -482,7 +482,7 @@ impl State {
                 self.keep_intact.insert(h.unit);
             }
 
-            let live = self.nodes.get_mut(h.object_id).and_then(|n| n.chunks.get_mut(&h.idx));
+            let live = self.nodes.get_mut(h.object_id).and_then(|n| n.chunks.get_mut(h.idx));
             let same = |b: &Bytes| b.as_ptr() == h.bytes.as_ptr() && b.len() == h.bytes.len();
             let home = h.in_place.then_some(h.unit);
             match live.and_then(|s| s.chunk.as_mut()) {

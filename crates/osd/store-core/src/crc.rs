@@ -3,6 +3,19 @@
 
 use crate::device::UNIT_BYTES;
 use std::sync::OnceLock;
+use types::known_crc;
+
+/// The checksum of one unit. The messenger may have computed it already.
+pub fn unit_crc(unit: &[u8]) -> u32 {
+    known_unit_crc(unit).unwrap_or_else(|| crc32c::crc32c(unit))
+}
+
+/// `None` unless `bytes` are one unit whose checksum is known.
+pub fn known_unit_crc(bytes: &[u8]) -> Option<u32> {
+    let of_frame = known_crc::recall(bytes).filter(|_| bytes.len() == UNIT_BYTES as usize)?;
+    debug_assert_eq!(!of_frame, crc32c::crc32c(bytes));
+    Some(!of_frame)
+}
 
 /// The checksum of each whole unit of `bytes`.
 pub fn unit_crcs(bytes: &[u8]) -> impl ExactSizeIterator<Item = u32> {

@@ -9,10 +9,9 @@
 
 use crate::bitmap::Run;
 use crate::device::UNIT_BYTES;
-use crate::node::{CHUNK_UNITS, Chunk, UnitLocation};
+use crate::node::{CHUNK_UNITS, Chunk, MemUnit, UnitLocation};
 use crate::reader::neighbours;
 use crate::state::State;
-use bytes::Bytes;
 use objstore::StoreError;
 
 /// A chunk may take so many requests to read.
@@ -63,7 +62,7 @@ impl State {
     /// Frees the home of a unit that no clone shares, and keeps its bytes for the next checkpoint.
     pub fn leave_home(&mut self, object_id: u64, idx: u32, i: usize, bytes: &[u8]) -> Result<(), StoreError> {
         let chunk = self.chunk_mut(object_id, idx)?;
-        let was_home = chunk.set_mem(i, Some(Bytes::copy_from_slice(bytes))).is_none();
+        let was_home = chunk.set_mem(i, Some(MemUnit::copy_of(bytes))).is_none();
         let home = chunk.set_location(i, UnitLocation::Hole).unit().expect("it has a home");
         self.space.free(home);
         self.deferred_units += u64::from(was_home);

@@ -8,7 +8,7 @@ use crate::delta::Delta;
 use crate::delta_log::DeltaLog;
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::keys::{self, KeySpace};
-use crate::node::{CHUNK_UNITS, Chunk, OmapLayer, Rec, UnitLocation};
+use crate::node::{CHUNK_UNITS, Chunk, MemUnit, OmapLayer, Rec, UnitLocation};
 use crate::omap_key::OmapKey;
 use crate::refs::Extents;
 use crate::schedule::SLICE_MAX;
@@ -355,13 +355,12 @@ impl IndexChanges {
             cx.space.take(cx.io, homeless.count() as u32, Purpose::Checkpoint).ok_or(WriteError::NoSpace)?;
         let mut fresh = units_of(&runs);
 
-        for (i, bytes) in chunk.mem_units() {
+        for (i, MemUnit { bytes, crc }) in chunk.mem_units() {
             let i = usize::from(*i);
             let old = chunk.location(i).unit();
             let unit = old.or_else(|| fresh.next()).expect("as many as were asked for");
-            let crc = crc32c::crc32c(bytes);
             let in_place = old.is_some();
-            self.homed.push(Homed { object_id, idx, i, bytes: bytes.clone(), unit, crc, in_place });
+            self.homed.push(Homed { object_id, idx, i, bytes: bytes.clone(), unit, crc: *crc, in_place });
         }
 
         Ok(())

@@ -16,6 +16,7 @@
 
 use crate::bitmap::Run;
 use crate::blob::Blob;
+use crate::crc::{RunCrc, known_unit_crc};
 use crate::device::{Dev, DeviceError, ReadDevice, UNIT_BYTES};
 use bytes::{Bytes, BytesMut};
 use denc::{Decode, Decoder, DencError, Encoder, Features};
@@ -134,7 +135,7 @@ pub struct TxnWriter {
     e: Encoder,
     at: usize,
     count: u32,
-    payload: Vec<Bytes>,
+    payload: Vec<Payload>,
     payload_bytes: usize,
 }
 
@@ -170,7 +171,7 @@ impl TxnWriter {
                     e.u8(0);
                     e.count(b.len());
                     self.payload_bytes += b.len();
-                    self.payload.push(b.clone());
+                    self.payload.push(Payload { bytes: b.clone(), unit_crc: known_unit_crc(b) });
                 }
                 Seg::Extent { runs, crcs } => {
                     e.u8(1);
@@ -208,15 +209,34 @@ impl TxnWriter {
     /// Metadata and payloads.
     pub fn finish(mut self) -> TxnBytes {
         self.e.patch_u32(self.at, self.count);
-        TxnBytes { meta: self.e.finish(), payload: self.payload, payload_bytes: self.payload_bytes }
+        TxnBytes { meta: self.e.into_vec(), payload: self.payload, payload_bytes: self.payload_bytes }
+    }
+}
+
+/// The bytes of a small write.
+#[derive(Debug, Clone)]
+struct Payload {
+    bytes: Bytes,
+    /// Their checksum, if they are one unit and it was known.
+    unit_crc: Option<u32>,
+}
+
+impl Payload {
+    /// Continues a checksum over it.
+    fn append_to(&self, crc: u32) -> u32 {
+        let Some(unit_crc) = self.unit_crc else { return crc32c::crc32c_append(crc, &self.bytes) };
+
+        let mut sum = RunCrc::behind(crc);
+        sum.push(unit_crc);
+        sum.get()
     }
 }
 
 /// One transaction, ready for a record.
 #[derive(Debug, Clone)]
 pub struct TxnBytes {
-    meta: Bytes,
-    payload: Vec<Bytes>,
+    meta: Vec<u8>,
+    payload: Vec<Payload>,
     payload_bytes: usize,
 }
 
@@ -233,7 +253,7 @@ pub fn record_len(body: usize) -> u64 {
 }
 
 /// Builds a record: its buffers, and their whole length (a multiple of 4 KiB).
-pub fn encode_record(level: StorageLevel, uuid: Fsid, seq: u64, txns: &[TxnBytes]) -> (Vec<Bytes>, u64) {
+pub fn encode_record(level: StorageLevel, uuid: Fsid, seq: u64, txns: Vec<TxnBytes>) -> (Vec<Bytes>, u64) {
     let meta_len: usize = txns.iter().map(|t| 4 + t.meta.len()).sum();
     let payload_len: usize = txns.iter().map(|t| t.payload_bytes).sum();
     let len = record_len(meta_len + payload_len);
@@ -252,19 +272,22 @@ pub fn encode_record(level: StorageLevel, uuid: Fsid, seq: u64, txns: &[TxnBytes
     e.u32(0);
     debug_assert_eq!(e.len(), HEADER_BYTES);
 
-    for t in txns {
+    for t in &txns {
         e.blob(&t.meta);
     }
 
     let mut crc = crc32c::crc32c(e.as_slice());
     let mut bufs = Vec::with_capacity(2 + txns.iter().map(|t| t.payload.len()).sum::<usize>());
-    for p in txns.iter().flat_map(|t| &t.payload) {
-        crc = crc32c::crc32c_append(crc, p);
-        bufs.push(p.clone());
+    for payload in txns.iter().flat_map(|t| &t.payload) {
+        crc = payload.append_to(crc);
+    }
+    e.patch_u32(crc_at, crc);
+
+    bufs.push(e.finish());
+    for txn in txns {
+        bufs.extend(txn.payload.into_iter().map(|payload| payload.bytes));
     }
 
-    e.patch_u32(crc_at, crc);
-    bufs.insert(0, e.finish());
     let pad = len as usize - HEADER_BYTES - meta_len - payload_len;
     static ZEROS: [u8; UNIT_BYTES as usize] = [0; UNIT_BYTES as usize];
 

@@ -36,6 +36,7 @@ mod blob_gc;
 mod blob_read;
 mod blob_refs;
 mod checkpoint;
+mod chunks;
 mod codec;
 mod coll;
 mod compress;
@@ -442,15 +443,12 @@ impl State {
             return None;
         }
 
-        // A freeze needs all that waits in the record before it.
-        let group_max = if self.checkpoint.is_none() && self.checkpoint_due() {
-            (self.ring.size / 4) as usize
-        } else {
-            GROUP_BYTES_MAX
-        };
-
         let mut batch = None;
         if !self.waiting.is_empty() {
+            // A freeze needs all that waits in the record before it.
+            let is_freeze_next = self.checkpoint.is_none() && self.checkpoint_due();
+            let group_max = if is_freeze_next { (self.ring.size / 4) as usize } else { GROUP_BYTES_MAX };
+
             let mut n = 0;
             let mut body = 0;
             for w in &self.waiting {
@@ -498,13 +496,14 @@ impl State {
         let freed =
             self.space.take_recently_freed().map(|(unit, n)| (unit * UNIT_BYTES, u64::from(n) * UNIT_BYTES));
         let replaced = freed.filter(|(_, len)| fills_cache && *len >= self.config.big_write_bytes).collect();
-        let mut steps = checkpoint::write_steps(data);
-        if !steps.is_empty() {
+        let mut steps = Vec::with_capacity(2);
+        if !data.is_empty() {
+            steps = checkpoint::write_steps(data);
             steps.push(IoStep::Sync { dev: Dev::Data });
         }
 
         let ring = &mut self.ring;
-        let (bufs, built) = encode_record(self.level, self.uuid, ring.seq, &txns);
+        let (bufs, built) = encode_record(self.level, self.uuid, ring.seq, txns);
         assert_eq!(built, len);
 
         if ring.pos + len > ring.size {

@@ -5,6 +5,8 @@
 //! copies one chunk or one record, not the object.
 
 use crate::blob::Blob;
+use crate::chunks::Chunks;
+use crate::crc::unit_crc;
 use crate::device::UNIT_BYTES;
 use crate::keys::KeySpace;
 use crate::omap_key::OmapKey;
@@ -75,12 +77,31 @@ impl BlobUse {
     }
 }
 
+/// The bytes of a unit that wait for a checkpoint. Their checksum is from the time when they came, so a bit
+/// that flips in memory meanwhile is found like one on the device.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemUnit {
+    pub bytes: Bytes,
+    pub crc: u32,
+}
+
+impl MemUnit {
+    pub fn new(bytes: Bytes) -> MemUnit {
+        MemUnit { crc: unit_crc(&bytes), bytes }
+    }
+
+    /// In memory of its own, so that it keeps no larger buffer alive.
+    pub fn copy_of(unit: &[u8]) -> MemUnit {
+        MemUnit { crc: unit_crc(unit), bytes: Bytes::copy_from_slice(unit) }
+    }
+}
+
 /// 64 neighbouring units of an object. A unit's newest bytes are in `mem` when they have not been written
 /// home. If it has a location then, no clone shares that, and the next checkpoint overwrites it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chunk {
     units: [Unit; CHUNK_UNITS],
-    mem: Vec<(u8, Bytes)>,
+    mem: Vec<(u8, MemUnit)>,
     blobs: Vec<BlobUse>,
     /// A bit for each unit that was set since [`Chunk::forget_changes`].
     changed: u64,
@@ -172,12 +193,17 @@ impl Chunk {
 
     /// The unit's bytes when they are not home yet.
     pub fn mem(&self, i: usize) -> Option<&Bytes> {
+        self.mem_unit(i).map(|unit| &unit.bytes)
+    }
+
+    /// The same with their checksum.
+    pub fn mem_unit(&self, i: usize) -> Option<&MemUnit> {
         let at = self.mem.binary_search_by_key(&(i as u8), |m| m.0).ok()?;
         Some(&self.mem[at].1)
     }
 
     /// Sets or takes away the unit's bytes in memory; answers the old ones.
-    pub fn set_mem(&mut self, i: usize, data: Option<Bytes>) -> Option<Bytes> {
+    pub fn set_mem(&mut self, i: usize, data: Option<MemUnit>) -> Option<MemUnit> {
         self.changed |= 1 << i;
         match (self.mem.binary_search_by_key(&(i as u8), |m| m.0), data) {
             (Ok(at), Some(new)) => Some(std::mem::replace(&mut self.mem[at].1, new)),
@@ -191,7 +217,7 @@ impl Chunk {
     }
 
     /// Units in memory, ascending.
-    pub fn mem_units(&self) -> &[(u8, Bytes)] {
+    pub fn mem_units(&self) -> &[(u8, MemUnit)] {
         &self.mem
     }
 
@@ -499,7 +525,7 @@ pub struct Node {
     /// See [`objstore::ObjectStore::keep_decoded`].
     pub decoded: Option<Rc<dyn Any>>,
     /// Chunks that are known.
-    pub chunks: BTreeMap<u32, Slot>,
+    pub chunks: Chunks,
     /// Omap changes of this generation.
     pub active: OmapLayer,
     /// Omap changes that the running checkpoint writes.
@@ -533,7 +559,7 @@ impl Node {
             rec_gen: 0,
             old_rec: None,
             decoded: None,
-            chunks: BTreeMap::new(),
+            chunks: Chunks::default(),
             active: OmapLayer::default(),
             frozen: None,
             generation: 0,

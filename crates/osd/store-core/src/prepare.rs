@@ -95,6 +95,10 @@ impl State {
         }
 
         self.load_chunks(object_id, chunk_of(off), chunk_of(stored_end - 1))?;
+        if (off | end).is_multiple_of(UNIT_BYTES) && self.shared_units == 0 {
+            return slack;
+        }
+
         let partial = [off, end].into_iter().filter(|at| at % UNIT_BYTES != 0 && *at <= stored_end);
         let bases = all(partial.map(|at| self.prepare_unit(object_id, at / UNIT_BYTES)));
         all([slack, bases, self.prepare_refs(object_id, off, stored_end)])

@@ -13,7 +13,7 @@ use crate::compression_jobs::CompressionJobs;
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::TxnBytes;
 use crate::keys::{self, KeySpace};
-use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Rec, Slot, UnitLocation};
+use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, MemUnit, Node, Rec, Slot, UnitLocation};
 use crate::nodes::Nodes;
 use crate::overwrites::Overwrites;
 use crate::reader::{ReadError, Reader, Source};
@@ -332,7 +332,7 @@ impl State {
     /// Makes sure that the chunk's slot is known.
     fn load_slot(&mut self, object_id: u64, idx: u32) -> Result<(), StoreError> {
         let node = self.node(object_id);
-        if node.chunks.contains_key(&idx) {
+        if node.chunks.contains(idx) {
             return Ok(());
         }
         let bytes = if node.in_tree { self.index_get(&keys::chunk(object_id, idx))? } else { None };
@@ -353,11 +353,11 @@ impl State {
 
     /// A chunk for reading; `None` is all hole.
     pub fn chunk(&mut self, object_id: u64, idx: u32) -> Result<Option<Rc<Chunk>>, StoreError> {
-        if let Some(slot) = self.nodes[object_id].chunks.get(&idx) {
+        if let Some(slot) = self.nodes[object_id].chunks.get(idx) {
             return Ok(slot.chunk.clone());
         }
         self.load_slot(object_id, idx)?;
-        Ok(self.node(object_id).chunks[&idx].chunk.clone())
+        Ok(self.node(object_id).chunks.get(idx).expect("slot was just loaded").chunk.clone())
     }
 
     /// A chunk for changing.
@@ -367,7 +367,7 @@ impl State {
         self.node_mut(object_id);
 
         let slot =
-            self.nodes.get_mut(object_id).and_then(|n| n.chunks.get_mut(&idx)).expect("slot was just loaded");
+            self.nodes.get_mut(object_id).and_then(|n| n.chunks.get_mut(idx)).expect("slot was just loaded");
         let chunk = Rc::make_mut(slot.chunk.get_or_insert_with(Rc::default));
         if slot.generation != cur {
             slot.generation = cur;
@@ -383,11 +383,14 @@ impl State {
     /// Loads all chunks of `first..=last` that the index has.
     pub fn load_chunks(&mut self, object_id: u64, first: u32, last: u32) -> Result<(), StoreError> {
         let node = self.node(object_id);
-        if !node.in_tree || node.chunks.range(first..=last).count() as u64 > u64::from(last - first) {
+        if !node.in_tree {
             return Ok(());
         }
         if first == last {
             return self.load_slot(object_id, first);
+        }
+        if node.chunks.range(first..=last).len() as u64 > u64::from(last - first) {
+            return Ok(());
         }
 
         let from = keys::chunk(object_id, first);
@@ -397,7 +400,7 @@ impl State {
             let Some(idx) = idx.map(u32::from_be_bytes) else {
                 return Err(self.fail("index: extent chunk key"));
             };
-            if !self.node(object_id).chunks.contains_key(&idx) {
+            if !self.node(object_id).chunks.contains(idx) {
                 self.add_slot(object_id, idx, Some(value))?;
             }
         }
@@ -460,7 +463,7 @@ impl State {
         object_id: u64,
         unit: u64,
         location: UnitLocation,
-        mem: Option<Bytes>,
+        mem: Option<MemUnit>,
     ) -> Result<(), StoreError> {
         let (idx, i) = split_unit(unit);
         let now = mem.is_some() || location != UnitLocation::Hole;
@@ -506,12 +509,21 @@ impl State {
 
     /// Forgets some unchanged objects when the cache is over its budget. Only between operations: inside one,
     /// numbers that were looked up must stay.
+    #[inline]
     pub fn evict(&mut self) {
+        if self.is_cache_full() {
+            self.evict_some();
+        }
+    }
+
+    fn is_cache_full(&self) -> bool {
+        let of_objects = self.nodes.len() as u64 * 768 + self.nodes.record_bytes();
+        of_objects + self.slots * 900 + self.cached_blobs * 112 > self.config.object_cache_bytes
+    }
+
+    fn evict_some(&mut self) {
         let mut steps = 64;
-        let bytes = |s: &Self| {
-            s.nodes.len() as u64 * 768 + s.nodes.record_bytes() + s.slots * 900 + s.cached_blobs * 112
-        };
-        while steps > 0 && bytes(self) > self.config.object_cache_bytes {
+        while steps > 0 && self.is_cache_full() {
             steps -= 1;
             let may_go =
                 |node: &mut Node| node.generation <= self.installed && !std::mem::take(&mut node.touched);

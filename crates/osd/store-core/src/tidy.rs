@@ -141,7 +141,8 @@ impl State {
         let indices = split_unit(units.start).0..=split_unit(units.end - 1).0;
         self.load_chunks(object_id, *indices.start(), *indices.end())?;
         let slots = self.nodes[object_id].chunks.range(indices);
-        let chunks: Vec<_> = slots.filter_map(|(idx, slot)| Some((*idx, slot.chunk.clone()?))).collect();
+        let chunks: Vec<_> =
+            slots.iter().filter_map(|(idx, slot)| Some((*idx, slot.chunk.clone()?))).collect();
 
         let mut movable = Vec::new();
         let mut homes = Vec::new();

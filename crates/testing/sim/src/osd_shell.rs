@@ -464,7 +464,7 @@ impl World {
         self.osd_event(i, OsdEvent::Opened { session: SessionId(sid), net, peer: Box::new(peer) });
     }
 
-    pub(crate) fn osd_message(&mut self, i: usize, sid: Sid, chan: Chan, msg: Message) {
+    pub(crate) fn osd_message(&mut self, i: usize, sid: Sid, chan: Chan, mut msg: Message) {
         let net = match chan {
             Chan::Mon => return self.osd_event(i, OsdEvent::MonMessage(msg)),
             Chan::Mgr => return self.osd_event(i, OsdEvent::MgrMessage(msg)),
@@ -472,6 +472,12 @@ impl World {
         };
 
         let twin = self.osds[i].run.as_mut().and_then(|run| run.twins.make(sid, &msg, self.now));
+
+        // A frame brings the checksum of its data, unless its session is encrypted, as each third one is.
+        let crc = !crc32c::crc32c(&msg.data);
+        assert!(msg.data_crc.is_none_or(|known| known == crc), "a message leaves with a wrong checksum");
+        msg.data_crc = (!msg.data.is_empty() && !sid.is_multiple_of(3)).then_some(crc);
+
         let session = SessionId(sid);
         self.osd_event(i, OsdEvent::Message { session, net, msg });
         let Some(twin) = twin else { return };

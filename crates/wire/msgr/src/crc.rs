@@ -1,7 +1,7 @@
 //! CRC32C as Ceph uses it: the caller gives the seed, and there is no final inversion.
 
 use bytes::Bytes;
-use messages::known_crc;
+use types::known_crc;
 
 /// `ceph_crc32c(seed, bytes)`.
 pub fn crc32c(seed: u32, bytes: &[u8]) -> u32 {

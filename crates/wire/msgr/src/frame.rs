@@ -16,7 +16,7 @@ use crate::crc::{self, crc32c};
 use crate::onwire::{Opener, Sealer, TAG_LEN};
 use crate::outbuf::OutBuf;
 use bytes::{Buf, Bytes, BytesMut};
-use messages::known_crc;
+use types::known_crc;
 
 /// Frame tags.
 pub mod tag {
@@ -239,7 +239,7 @@ impl FrameReader {
 
             let frame = match &mut self.opener {
                 Some(o) => open_secure(o, &head, rest)?,
-                None => open_crc(&head, rest.freeze())?,
+                None => open_crc(&head, rest)?,
             };
             if frame.is_some() {
                 return Ok(frame);
@@ -282,47 +282,57 @@ fn late_status(b: u8) -> Result<bool, MsgrError> {
 const SEGMENT_NAMES: [&str; 4] = ["segment 0", "front", "middle", "data"];
 
 /// Names and small values out of fronts live long (logs, caches): they shall not keep a whole batch's buffer.
+#[inline]
 fn own_if_front(i: usize, rest: &Bytes, seg: std::ops::Range<usize>) -> Bytes {
     match seg.len() {
+        0 => Bytes::new(),
         1..=FRONT_COPY_MAX if i < 3 => Bytes::copy_from_slice(&rest[seg]),
         _ => rest.slice(seg),
     }
 }
 
-fn open_crc(head: &Head, rest: Bytes) -> Result<Option<Frame>, MsgrError> {
+fn open_crc(head: &Head, mut rest: BytesMut) -> Result<Option<Frame>, MsgrError> {
     let word = |at: usize| u32::from_le_bytes([rest[at], rest[at + 1], rest[at + 2], rest[at + 3]]);
-    let mut segs: [Bytes; 4] = Default::default();
-    let mut at = 0;
+    let [first_len, front_len, middle_len, data_len] = head.lens;
+
+    if first_len > 0 && crc32c(u32::MAX, &rest[..first_len]) != word(first_len) {
+        return Err(MsgrError::Crc(SEGMENT_NAMES[0]));
+    }
+    if head.count == 1 {
+        rest.truncate(first_len);
+        let segs = [rest.freeze(), Bytes::new(), Bytes::new(), Bytes::new()];
+        return Ok(Some(Frame { tag: head.tag, segs, data_crc: None }));
+    }
+
+    let front_at = if first_len > 0 { first_len + 4 } else { 0 };
+    let epilogue = rest.len() - EPILOGUE_CRC_LEN;
+    let mut at = front_at;
     let mut data_crc = None;
-
-    if head.lens[0] > 0 {
-        segs[0] = rest.slice(..head.lens[0]);
-        at = head.lens[0];
-        if crc32c(u32::MAX, &segs[0]) != word(at) {
-            return Err(MsgrError::Crc(SEGMENT_NAMES[0]));
+    for i in 1..head.count {
+        let crc = crc32c(u32::MAX, &rest[at..at + head.lens[i]]);
+        if crc != word(epilogue + 1 + 4 * (i - 1)) {
+            return Err(MsgrError::Crc(SEGMENT_NAMES[i]));
         }
-        at += 4;
+        at += head.lens[i];
+        data_crc = (i == 3).then_some(crc);
     }
 
-    if head.count > 1 {
-        let epilogue = rest.len() - EPILOGUE_CRC_LEN;
-        for i in 1..head.count {
-            segs[i] = own_if_front(i, &rest, at..at + head.lens[i]);
-            at += head.lens[i];
-            let crc = crc32c(u32::MAX, &segs[i]);
-            if crc != word(epilogue + 1 + 4 * (i - 1)) {
-                return Err(MsgrError::Crc(SEGMENT_NAMES[i]));
-            }
-            known_crc::remember(&segs[i], crc);
-            data_crc = (i == 3).then_some(crc);
-        }
-
-        if !late_status(rest[epilogue])? {
-            return Ok(None);
-        }
+    if !late_status(rest[epilogue])? {
+        return Ok(None);
     }
 
-    Ok(Some(Frame { tag: head.tag, segs, data_crc }))
+    let mut rest = rest.freeze();
+    let middle_at = front_at + front_len;
+    let data_at = middle_at + middle_len;
+    let front = own_if_front(1, &rest, front_at..middle_at);
+    let middle = own_if_front(2, &rest, middle_at..data_at);
+    let data = own_if_front(3, &rest, data_at..data_at + data_len);
+    if let Some(crc) = data_crc {
+        known_crc::remember(&data, crc);
+    }
+
+    rest.truncate(first_len);
+    Ok(Some(Frame { tag: head.tag, segs: [rest, front, middle, data], data_crc }))
 }
 
 fn open_secure(opener: &mut Opener, head: &Head, mut rest: BytesMut) -> Result<Option<Frame>, MsgrError> {

@@ -270,6 +270,7 @@ impl V2 {
                     self.banner_payload(buf.split_to(len).freeze(), out)?;
                 }
                 Stage::NeedAuth => return Ok(None),
+                _ if buf.is_empty() && self.reader.need() > 0 => return Ok(None),
                 _ => {
                     let Some(frame) = self.reader.next(buf)? else { return Ok(None) };
                     if let Some(event) = self.frame(frame, out)? {

@@ -189,6 +189,7 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
         let messages_before = m.stats.get().messages_in;
         if n == 0 {
             m.ep.borrow_mut().lost(now, t);
+            pump(&m);
         } else {
             loop {
                 m.ep.borrow_mut().received(now, t, &mut buf);
@@ -200,7 +201,6 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             }
         }
 
-        pump(&m);
         if !m.is_held() {
             flush(&m);
         }
@@ -418,11 +418,14 @@ fn write_some(m: &MsgrInner, w: &OwnedWriteHalf, out: &mut OutBuf) -> std::io::R
 }
 
 /// Writes everything queued to sockets that take it.
+#[inline]
 pub(crate) fn flush(m: &Rc<MsgrInner>) {
-    if !m.ep.borrow().has_dirty() {
-        return;
+    if m.ep.borrow().has_dirty() {
+        flush_dirty(m);
     }
+}
 
+fn flush_dirty(m: &Rc<MsgrInner>) {
     let dirty = m.ep.borrow_mut().take_dirty();
     for t in dirty {
         flush_one(m, t);

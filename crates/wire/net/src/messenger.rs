@@ -180,6 +180,7 @@ impl Messenger {
 
     /// Writes what is queued now, without waiting for the end of a batch or the next turn. Calls nothing
     /// back.
+    #[inline]
     pub fn flush(&self) {
         self.0.held.set(false);
         driver::flush(&self.0);

@@ -27,6 +27,13 @@ impl<W> Turns<W> {
         !self.busy.replace(true)
     }
 
+    /// As [`Turns::enter`], but a caller whose turn it is keeps its work, and does that first. False means
+    /// that it has to [`Turns::add`] the work.
+    #[must_use]
+    pub fn begin(&self) -> bool {
+        !self.busy.replace(true)
+    }
+
     /// Adds `work` that whoever is at work will do.
     pub fn add(&self, work: W) {
         self.waiting.borrow_mut().push_back(work);
