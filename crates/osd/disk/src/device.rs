@@ -136,7 +136,14 @@ impl FileDevice {
         self.0.db.iter().for_each(|(db, _)| stop_readahead(&db.file));
     }
 
-    /// Drops the journal from the page cache, after its replay. Each direct write would search those pages.
+    /// Drops the superblocks from the page cache.
+    pub fn uncache_superblocks(&self) {
+        // The kernel drops only whole folios, and those are as large as a huge page at most.
+        let folio_bytes_max = page_bytes() * (page_bytes() / 8);
+        let _ = rustix::fs::fadvise(self.file(Dev::Data), 0, NonZero::new(folio_bytes_max), Advice::DontNeed);
+    }
+
+    /// Drops the journal from the page cache. After its replay, each direct write would search those pages.
     pub fn uncache_journal(&self) {
         let _ = rustix::fs::fadvise(self.file(Dev::Journal), 0, None, Advice::DontNeed);
     }

@@ -36,6 +36,7 @@ use types::{Fsid, HObject, PoolId};
 pub use crate::lane::WakeHook;
 
 const DB: &str = "block.db";
+const RANDOM: &str = "/dev/urandom";
 
 /// Where a store is and what it may take.
 #[derive(Debug, Clone)]
@@ -128,6 +129,13 @@ fn check_blank(path: &Path) -> Result<(), DiskError> {
     }
 }
 
+/// The sequence of a new store's first journal record.
+fn random_sequence() -> io::Result<u64> {
+    let mut bytes = [0; 8];
+    std::fs::File::open(RANDOM)?.read_exact(&mut bytes)?;
+    Ok((u64::from_le_bytes(bytes) >> 1).max(1))
+}
+
 /// A mounted store with its threads. Queue, then [`DiskStore::kick`] and [`DiskStore::end_turn`]; when the
 /// wake hook was called, [`DiskStore::poll_commits`].
 pub struct DiskStore {
@@ -199,7 +207,8 @@ impl DiskStore {
 
         let mut writer =
             Writer::open(&block, &journal, WriteOptions::default()).map_err(io_error("open", &block))?;
-        let batch = store_core::mkfs(uuid, data_bytes, journal_bytes);
+        let first_seq = random_sequence().map_err(io_error("read", Path::new(RANDOM)))?;
+        let batch = store_core::mkfs_with_sequence(uuid, data_bytes, journal_bytes, first_seq);
         writer.run(&batch).map_err(io::Error::other).map_err(io_error("mkfs", &block))?;
         sync_dir(&opts.dir).map_err(io_error("sync", &opts.dir))?;
         let parent = opts.dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -227,6 +236,11 @@ impl DiskStore {
 
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;
+
+        // After a failed sync, that cache keeps bytes that the device lacks, and no later sync says so.
+        dev.uncache_superblocks();
+        dev.uncache_journal();
+
         let store = open(Box::new(dev.clone()), opts.store_config(opts.is_rotational))
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
         dev.uncache_journal();

@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use store_core::OpenError;
 use tempfile::{TempDir, tempdir};
 use types::{Fsid, HObject};
 
@@ -221,7 +222,57 @@ fn a_journal_of_another_store_is_not_replayed() {
     b.dir = folder.path().join("osd-1");
     DiskStore::mkfs(&b, Fsid([2; 16])).unwrap();
     std::fs::write(b.dir.join("journal"), journal).unwrap();
-    assert!(DiskStore::open(&b, Arc::new(|| {})).unwrap().collections().is_empty());
+
+    let error = DiskStore::open(&b, Arc::new(|| {})).err();
+    assert!(matches!(error, Some(DiskError::Open { source: OpenError::LostJournal, .. })), "{error:?}");
+    assert!(DiskStore::open_to_repair(&b, Arc::new(|| {})).unwrap().collections().is_empty());
+}
+
+/// Makes a store of the same uuid as all others, commits so many records, and answers its journal.
+fn journal_with_records(opts: &DiskOptions, records: u64) -> Vec<u8> {
+    DiskStore::mkfs(opts, Fsid([1; 16])).unwrap();
+
+    let mut s = DiskStore::open(opts, Arc::new(|| {})).unwrap();
+    for n in 0..records {
+        s.queue(Transaction::new(), CommitToken(n)).unwrap();
+        wait(&mut s, 1);
+    }
+    drop(s);
+
+    std::fs::read(opts.dir.join("journal")).unwrap()
+}
+
+#[test]
+fn records_of_an_earlier_store_with_the_same_uuid_count_for_nothing() {
+    let folders = [tempdir().unwrap(), tempdir().unwrap()];
+    let [earlier, later] = folders.each_ref().map(options);
+    let mut journal = journal_with_records(&earlier, 10);
+
+    // Of a block device, only the start is wiped.
+    journal[..8192].copy_from_slice(&journal_with_records(&later, 0)[..8192]);
+    std::fs::write(later.dir.join("journal"), journal).unwrap();
+
+    let s = DiskStore::open(&later, Arc::new(|| {})).unwrap();
+    assert_eq!(s.counters().journal_used_bytes, 0);
+}
+
+/// Bytes that this thread has read from devices, and not from the page cache.
+fn device_read_bytes() -> u64 {
+    let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+    counters.lines().find_map(|line| line.strip_prefix("read_bytes: ")).unwrap().parse().unwrap()
+}
+
+/// After a failed sync the page cache has bytes that the device lacks, and no later sync says so.
+#[test]
+fn a_mount_reads_superblocks_and_journal_from_the_device() {
+    let folder = tempfile::tempdir_in("/var/tmp").unwrap();
+    let opts = options(&folder);
+    DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
+
+    let before = device_read_bytes();
+    DiskStore::open(&opts, Arc::new(|| {})).unwrap();
+    let bytes = device_read_bytes() - before;
+    assert!(bytes >= opts.journal_bytes + 4 * 4096, "{bytes}");
 }
 
 #[test]

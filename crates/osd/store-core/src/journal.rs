@@ -9,7 +9,9 @@
 //! record that is not whole ends the journal, *unless* a whole one with a higher sequence follows. Then the
 //! device has lost data that it had promised to keep, and that is an error.
 //!
-//! Records carry the store's uuid, which clients do not know. So no payload can pose as a record.
+//! The uuid is the OSD's, which clients know, and an earlier store on the device may have had it, too. So a
+//! store's sequences begin at a random number, and a record with a distant one is not its own. That keeps
+//! payloads and leftovers from posing as records.
 //!
 //! Every format level keeps the header and the checksum as they are. So a program tells a newer record from a
 //! torn one.
@@ -35,6 +37,9 @@ pub const HEADER_BYTES: usize = 64;
 pub const GROUP_BYTES_MAX: usize = 2 << 20;
 /// How far behind a record that is not whole replay looks for a later one.
 const LOOK_AHEAD_BYTES: u64 = 8 << 20;
+/// A record whose sequence is further ahead than this is a payload, or an earlier store's. The ring's first
+/// unit holds neither.
+const SEQUENCES_AHEAD_MAX: u64 = 1 << 32;
 /// Tag of a write whose bytes are not in the metadata; never a [`TxnOp`] tag.
 const SPLIT_WRITE: u8 = 0xfe;
 /// Tag of [`JournalOp::Bases`]; never a [`TxnOp`] tag.
@@ -57,6 +62,9 @@ pub enum JournalError {
         /// The later record.
         later: u64,
     },
+    /// The journal was replaced by an old copy of itself.
+    #[error("the journal is older than the data device: acknowledged writes may be missing")]
+    Outdated,
     /// A later release wrote a record.
     #[error("journal record {seq} is newer than this program")]
     Newer {
@@ -473,7 +481,7 @@ impl<'a> Replay<'a> {
     /// The next record's transactions; `None` at the end of the journal.
     pub fn next_record(&mut self) -> Result<Option<Vec<Vec<JournalOp>>>, JournalError> {
         for (at, skipped) in [(self.pos, 0), (0, self.size - self.pos)] {
-            let Some((h, bytes)) = self.whole_record(at)? else { continue };
+            let Some((h, bytes)) = self.whole_record(at, self.seq)? else { continue };
             if h.seq != self.seq {
                 continue;
             }
@@ -492,16 +500,30 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn whole_record(&self, at: u64) -> Result<Option<(Header, Bytes)>, JournalError> {
+    /// True if the ring's first record is too old to have begun the round that has led to `pos`.
+    pub fn is_outdated(&self) -> Result<bool, JournalError> {
+        // Each record takes at least one unit.
+        let oldest = self.seq.saturating_sub(self.pos / UNIT_BYTES);
+        let seems_outdated = self.pos > 0 && self.header(0)?.is_some_and(|(h, _)| h.seq < oldest);
+        Ok(seems_outdated && self.whole_record(0, 0)?.is_some())
+    }
+
+    /// The header of one of this store's records, and its unit. No checksum is verified.
+    fn header(&self, at: u64) -> Result<Option<(Header, Bytes)>, JournalError> {
         if at + UNIT_BYTES > self.size {
             return Ok(None);
         }
 
-        let first = self.dev.read_at(Dev::Journal, at, UNIT_BYTES as usize)?;
-        let Some(h) = Header::parse(&first) else { return Ok(None) };
-        if h.uuid != self.uuid || h.seq < self.seq || h.len > self.size - at {
-            return Ok(None);
-        }
+        let unit = self.dev.read_at(Dev::Journal, at, UNIT_BYTES as usize)?;
+        let Some(h) = Header::parse(&unit) else { return Ok(None) };
+
+        let is_distant = at > 0 && h.seq.saturating_sub(self.seq) > SEQUENCES_AHEAD_MAX;
+        let is_own = h.uuid == self.uuid && h.len <= self.size - at && !is_distant;
+        Ok(is_own.then_some((h, unit)))
+    }
+
+    fn whole_record(&self, at: u64, seq_min: u64) -> Result<Option<(Header, Bytes)>, JournalError> {
+        let Some((h, first)) = self.header(at)?.filter(|(h, _)| h.seq >= seq_min) else { return Ok(None) };
 
         let bytes = if h.len == UNIT_BYTES {
             first
@@ -522,14 +544,23 @@ impl<'a> Replay<'a> {
         Ok(Some((h, bytes)))
     }
 
-    /// Looks behind the end for a whole record of a higher sequence.
+    /// Looks behind the end for a whole record of a higher sequence. That of the newest round is preferred.
     fn later_record(&self) -> Result<Option<u64>, JournalError> {
+        // The missing record is at `pos`, or at 0. It may be longer than the look-ahead.
+        let mut starts = vec![self.pos];
+        for at in [self.pos, 0] {
+            match self.header(at)? {
+                Some((h, _)) if h.seq < self.seq => {}
+                Some((h, _)) => starts.push(at + h.len),
+                None if at != self.pos => starts.push(at),
+                None => {}
+            }
+        }
+
         let units = self.size.min(LOOK_AHEAD_BYTES) / UNIT_BYTES;
-        for n in 0..units {
-            let at = (self.pos + n * UNIT_BYTES) % self.size;
-            if let Some((h, _)) = self.whole_record(at)?
-                && h.seq > self.seq
-            {
+        let behind = |start: u64| (0..units).map(move |n| (start + n * UNIT_BYTES) % self.size);
+        for at in std::iter::once(0).chain(starts.into_iter().flat_map(behind)) {
+            if let Some((h, _)) = self.whole_record(at, self.seq + 1)? {
                 return Ok(Some(h.seq));
             }
         }

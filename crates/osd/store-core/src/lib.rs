@@ -97,7 +97,7 @@ pub use device::{
 };
 pub use fsck::{Fault, Progress, fsck};
 pub use journal::JournalError;
-pub use open::{DATA_BYTES_MIN, JOURNAL_BYTES_MIN, OpenError, mkfs};
+pub use open::{DATA_BYTES_MIN, JOURNAL_BYTES_MIN, OpenError, mkfs, mkfs_with_sequence};
 pub use schedule::Urgency;
 pub use tree::TreeError;
 

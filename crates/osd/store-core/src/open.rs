@@ -5,7 +5,7 @@ use crate::StoreConfig;
 use crate::coll::Coll;
 use crate::db;
 use crate::device::{DB_BASE, Dev, DeviceError, IoBatch, IoStep, Lane, ReadDevice, UNIT_BYTES};
-use crate::journal::JournalError;
+use crate::journal::{JournalError, encode_record};
 use crate::keys;
 use crate::nodes::Nodes;
 use crate::overwrites::Overwrites;
@@ -86,9 +86,17 @@ pub enum Mode {
 /// The writes that make an empty store on devices of these sizes. They must run in order, before [`open`].
 /// The store is at the first format level, because its cluster's level is not known yet.
 ///
+/// Its records are numbered from 1. On real devices, use [`mkfs_with_sequence`].
+///
 /// # Panics
 /// When a device is smaller than [`DATA_BYTES_MIN`] or [`JOURNAL_BYTES_MIN`].
 pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
+    mkfs_with_sequence(uuid, data_bytes, journal_bytes, 1)
+}
+
+/// As [`mkfs`], with records that are numbered from `first_seq`. If that is random, neither an earlier
+/// store's records nor a client's payloads pass for them. It must leave room: below 2^63.
+pub fn mkfs_with_sequence(uuid: Fsid, data_bytes: u64, journal_bytes: u64, first_seq: u64) -> IoBatch {
     assert!(data_bytes >= DATA_BYTES_MIN && journal_bytes >= JOURNAL_BYTES_MIN, "devices are too small");
     let journal_bytes = journal_bytes - journal_bytes % UNIT_BYTES;
     let superblock = Superblock {
@@ -98,7 +106,7 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
         data_units: data_bytes / UNIT_BYTES,
         journal_bytes,
         journal_pos: 0,
-        journal_seq: 1,
+        journal_seq: first_seq,
         next_object_id: 1,
         omap_bytes: 0,
         index_units: 0,
@@ -108,14 +116,19 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
         db: None,
     };
 
-    let zeros = Bytes::from(vec![0; UNIT_BYTES as usize]);
+    // Behind sequence 1, a mount takes a blank journal for a wiped one.
+    let first_unit = match first_seq {
+        1 => vec![0; UNIT_BYTES as usize],
+        _ => encode_record(superblock.level, uuid, first_seq - 1, Vec::new()).0.concat(),
+    };
+
     let write = |dev, off, b: &Bytes| IoStep::Write { dev, off, bufs: vec![b.clone()], read_soon: false };
     IoBatch {
         replaced: Vec::new(),
         id: 0,
         lane: Lane::Commit,
         steps: vec![
-            write(Dev::Journal, 0, &zeros),
+            write(Dev::Journal, 0, &first_unit.into()),
             IoStep::Sync { dev: Dev::Journal },
             write(Dev::Data, 0, &vec![0; 4 * UNIT_BYTES as usize].into()),
             IoStep::Sync { dev: Dev::Data },

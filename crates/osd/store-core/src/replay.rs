@@ -49,7 +49,12 @@ impl State {
             match end {
                 End::Full => {}
                 End::OfJournal => break,
-                End::Damage(JournalError::Lost { .. } | JournalError::Device(_)) if mode == Mode::Repair => {
+                End::Damage(JournalError::Lost { later, .. }) if mode == Mode::Repair => {
+                    // Beside a restored data device, the journal may be many rounds ahead.
+                    self.ring.seq = later;
+                    cut = true;
+                }
+                End::Damage(JournalError::Outdated | JournalError::Device(_)) if mode == Mode::Repair => {
                     cut = true;
                 }
                 End::Damage(e) => return Err(e.into()),
@@ -74,7 +79,12 @@ impl State {
         let end = loop {
             match replay.next_record() {
                 Ok(Some(more)) => txns.extend(more),
-                Ok(None) => break End::OfJournal,
+                Ok(None) if replay.seq > self.superblock.journal_seq => break End::OfJournal,
+                Ok(None) => match replay.is_outdated() {
+                    Ok(false) => break End::OfJournal,
+                    Ok(true) => break End::Damage(JournalError::Outdated),
+                    Err(e) => break End::Damage(e),
+                },
                 Err(e) => break End::Damage(e),
             }
             if txns.len() >= BATCH_TRANSACTIONS || replay.used >= BATCH_BYTES {

@@ -9,6 +9,7 @@ mod faults;
 mod free_space;
 mod hard_disk;
 mod index;
+mod journal;
 mod known_checksums;
 mod large_disks;
 mod long_keys;
