@@ -32,10 +32,12 @@ mod servers;
 mod snapshots;
 mod versions;
 
+pub use actions::old_records::break_off_work;
 pub use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskJob, FenceJob, FileSystem, NewDisk};
 pub use cloud_state::compute::{FenceTarget, HostProbe, HostSigns, RecordSign, WatchSign};
 pub use cloud_state::compute::{RebalanceSettings, Server as ServerRecord, TlsSettings};
+pub use guests::unchecked::doubt_all_servers;
 pub use hardware::cpu::follow_cloud_conf;
 pub use hardware::{HostSettings, HostsReport};
 pub use hosts::failure::check as check_hosts;
@@ -70,6 +72,7 @@ pub fn follow_guests(state: &mut State, hosts: &Hosts, now: Utime) {
 fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
     let mut update = tasks::jobs(state, changes);
     fence::add_jobs(state, changes, &mut update);
+    guests::unchecked::add_jobs(state, changes, &mut update);
     update
 }
 
@@ -79,6 +82,7 @@ fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     snapshots::frozen_image_steps::finished(state, now.into(), job, outcome);
     fence::finished(state, now.into(), job, outcome);
     restores::finished(state, now.into(), job, outcome);
+    guests::unchecked::finished(state, job, outcome);
 }
 
 /// Compute, as the catalogue and the paths know it.

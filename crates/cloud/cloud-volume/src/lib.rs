@@ -19,6 +19,7 @@
 //! - `work`: the jobs of the records, and their ends ([`cloud_state::jobs`]).
 //! - [`half_written`]: volumes whose overwriting in place has not ended.
 //! - `unchecked`: volumes that may be open although a restored cloud takes them for free.
+//! - `old_records`: the work that such a cloud must not do again.
 //! - [`identity`]: which volume an imported image belongs to.
 //! - `sharing`: the RBD features of volumes that several servers may have.
 //! - [`exports`]: attachments by iSCSI.
@@ -50,6 +51,7 @@ mod metadata;
 mod metrics;
 pub mod move_status;
 pub mod moves;
+mod old_records;
 mod policy;
 mod qos;
 mod quotas;
@@ -89,6 +91,7 @@ pub use encryption::passphrase;
 pub use groups::progress::follow_groups;
 pub use manage::{directory, inventory};
 pub use metrics::GAUGES;
+pub use old_records::break_off_work;
 pub use reimage::{begin_reimage, check_reimage};
 pub use routes::with_project;
 pub use server_snapshots::{delete_snapshot_of, end_snapshot, snapshot_for};

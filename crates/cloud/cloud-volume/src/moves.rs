@@ -57,7 +57,7 @@ pub(crate) fn server_of<'s>(state: &'s State, volume: &str) -> Option<&'s Server
     state.compute.servers.by(ServersBy::Volume(volume)).next()
 }
 
-fn target(all: &Tables, m: &Move) -> Option<Location> {
+pub(crate) fn target(all: &Tables, m: &Move) -> Option<Location> {
     Some(all.storage().backends.get(&m.backend)?.pool.locate(&m.image))
 }
 

@@ -13,7 +13,7 @@ use cloud_state::{Ctx, Halt, Owned, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
 
-fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
+pub(crate) fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
     let task = v.task.clone();
     let writes = matches!(
         task,

@@ -396,7 +396,7 @@ fn restore(dir: &Path, file: &Path, new_password: bool, output: Output) -> anyho
     ensure!(found <= newest, "the backup has format level {found}, and this program reads up to {newest}");
 
     let before = members::forget_members(&files.secret()?, &mut keys);
-    let is_fencing = members::reincarnate(&files.secret()?, &mut keys, random()).is_some();
+    let is_fencing = members::reincarnate(&files.secret()?, &mut keys, System::now(), random()).is_some();
     if new_password {
         ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
@@ -468,7 +468,7 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
     }
 
     let forced = quorum::force_members(&opened.loaded, &file.name, &BTreeSet::new(), System::random_u64())?;
-    let incarnation = members::reincarnate(&secret, &mut opened.keys, random());
+    let incarnation = members::reincarnate(&secret, &mut opened.keys, System::now(), random());
     let is_fencing = incarnation.is_some();
 
     // A lone member may take the storage back from a restored copy.

@@ -205,7 +205,8 @@ impl Agent {
                     }
 
                     // The cloud may want a removal confirmed again: for a fence, or it has not listened.
-                    server.last_report.take_if(|_| s.revision == u64::MAX);
+                    // A restored cloud holds a guest back until it hears where that runs.
+                    server.last_report.take_if(|_| s.revision == u64::MAX || s.awaits_turn);
                     let has = |id: &String| devices(&s).any(|(other, _)| other == id);
                     server.known.devices.retain(|id, _| has(id));
                     server.device_backoffs.retain(|id, _| has(id));

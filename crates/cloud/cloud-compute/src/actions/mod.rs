@@ -3,10 +3,12 @@
 //! - `action_steps`: how each begins. `tasks`: how it is done. `reset`: how a task is broken off.
 //! - `resize`: another size or host, and back. `local_disks`: what that does to disks.
 //! - `live_resize`: a larger size without a reboot.
+//! - `old_records`: the tasks that a restored cloud must not do again.
 
 pub mod action_steps;
 mod live_resize;
 pub mod local_disks;
+pub mod old_records;
 pub mod reset;
 pub mod resize;
 pub mod tasks;

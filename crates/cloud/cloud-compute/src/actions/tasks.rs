@@ -148,7 +148,9 @@ fn enter(state: &mut State, mut server: Server, now: Timestamp) {
             }
             Step::Restart { hard } => {
                 set_power(&mut server, Power::Running, false);
-                server.desired.start += 1;
+
+                // After a restore the host has counted more starts than the record.
+                server.desired.start = server.desired.start.max(server.started) + 1;
                 server.desired.hard = hard;
                 break;
             }
@@ -321,6 +323,7 @@ fn bury(state: &mut State, mut s: Server, now: Timestamp) {
     (s.disks, s.nics) = (Vec::new(), Vec::new());
     state.compute.guests.remove(&s.id);
     state.compute.crashes.remove(&s.id);
+    state.compute.unchecked.remove(&s.id);
     state.compute.hinted_servers.remove(&s.id);
     state.compute.tpms.remove(&s.id);
     state.compute.uefi_variables.remove(&s.id);

@@ -2,7 +2,7 @@
 //!
 //! - `guest`, `password`: what a guest is told, and tells. `tpm`, `uefi`: what its TPM and its firmware keep.
 //! - `consoles`: its serial port and its screen. `diagnostics`: its counters. `crashes`: its crashes.
-//! - `start_order`: when it starts after a failure.
+//! - `start_order`: when it starts after a failure. `unchecked`: when it may run elsewhere.
 
 pub mod consoles;
 pub mod crashes;
@@ -12,3 +12,4 @@ pub mod password;
 pub mod start_order;
 pub mod tpm;
 pub mod uefi;
+pub mod unchecked;

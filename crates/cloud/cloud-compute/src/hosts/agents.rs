@@ -6,7 +6,7 @@
 
 use super::{identity, scheduler};
 use crate::actions::tasks;
-use crate::guests::{crashes, guest, start_order};
+use crate::guests::{crashes, guest, start_order, unchecked};
 use crate::hardware::cpu;
 use crate::input::LaxBody;
 use crate::migration::live_migration;
@@ -64,6 +64,7 @@ pub fn create(
     };
 
     all.hosts.put(host);
+    unchecked::doubt_servers_of(state, &name);
     Ok(Created::new(AgentResponse { agent: Agent { host: name, secret } }))
 }
 
@@ -141,7 +142,8 @@ pub fn desired_server(state: &State, s: &Server) -> host_state::Server {
         migration: None,
         tpm_state: None,
         uefi_variables: None,
-        awaits_turn: start_order::awaits_turn(&state.compute, s),
+        awaits_turn: start_order::awaits_turn(&state.compute, s)
+            || unchecked::is_unchecked(&state.compute, &s.id),
     }
 }
 
@@ -301,6 +303,10 @@ fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &
 
     if report.power == Power::Running {
         start_order::handle_running(&mut state.compute, &server, now);
+    }
+
+    if matches!(report.power, Power::Running | Power::Paused) {
+        unchecked::clear(&mut state.compute, &server.id);
     }
 
     devices(state, now, &mut server, report);

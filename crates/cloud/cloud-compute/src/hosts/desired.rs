@@ -137,10 +137,14 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
     }
 }
 
-/// With the host's id, because a host that is removed and added again counts its changes anew.
+/// With the host's id, because a host that is removed and added again counts its changes anew. And with
+/// the id of a restored cloud, which counts on from an older number.
 fn local_generation(state: &State, host: &Host, parts: &PlanParts<'_>) -> u64 {
     let name = if has_one_host(state) { "only" } else { "local" };
-    digest(&(name, &host.uuid, state.level().number(), parts.local_generation()))
+    let generation = digest(&(name, &host.uuid, state.level().number(), parts.local_generation()));
+
+    let restored = state.members.incarnation().filter(|incarnation| !incarnation.former.is_empty());
+    generation ^ restored.map_or(0, |incarnation| incarnation.id)
 }
 
 fn version(ctx: &Ctx<'_>, state: &State, host: &Host, parts: &PlanParts<'_>) -> String {

@@ -171,6 +171,32 @@ pub fn follow_guests(state: &mut State, hosts: &Hosts, now: Utime) {
     }
 }
 
+/// Keeps a task from taking its snapshot or from rolling back to it, if it may have done so long ago.
+pub fn break_off(state: &mut State, now: Timestamp, mut server: Server, why: &str) {
+    let Some((mut snapshot, stage)) = present(state, &server) else {
+        if interrupt(state, now, &server, Interruption::Reset).is_ok() {
+            tasks::give_up(state, server, now, why.to_owned());
+        }
+        return;
+    };
+
+    match stage {
+        Freeze => {
+            if let Some(task) = &mut server.task {
+                task.steps.retain(|(_, step)| !matches!(step, Step::Snapshot { stage: Take, .. }));
+            }
+        }
+        Take => {}
+        Prepare => turn_back(&mut server, &snapshot, &[CleanUp]),
+        // Only a rollback that has not ended has undo snapshots.
+        Apply => turn_back(&mut server, &snapshot, &[Undo, CleanUp]),
+        Thaw | Remove | Undo | CleanUp => return,
+    }
+
+    snapshot.why = Some(why.to_owned());
+    advance(state, now, server, snapshot);
+}
+
 /// What is about to replace a server's task.
 #[derive(PartialEq)]
 pub enum Interruption {

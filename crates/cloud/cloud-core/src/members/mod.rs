@@ -26,6 +26,7 @@ use core::net::SocketAddr;
 use data_encoding::HEXLOWER;
 use levels::{CloudLevel, Level};
 use replica::{Batch, Stored};
+use types::Utime;
 
 /// What a member's program needs to know of the records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,28 +114,35 @@ pub fn forget_members(secret: impl Into<Secrets>, keys: &mut Stored) -> Membersh
     before
 }
 
-/// Makes these keys those of a new [`Incarnation`], which supersedes the one that they had. Gives that
-/// change. Nothing if their format level has no incarnations.
-pub fn reincarnate(secret: impl Into<Secrets>, keys: &mut Stored, random: [u8; 32]) -> Option<Batch> {
+/// Makes these keys those of a new [`Incarnation`], which supersedes the one that they had, and takes its
+/// records to be older than the storage and the hosts. Gives that change. Nothing if their format level has
+/// no incarnations.
+pub fn reincarnate(
+    secret: impl Into<Secrets>,
+    keys: &mut Stored,
+    now: Utime,
+    random: [u8; 32],
+) -> Option<Batch> {
     let level = CloudLevel::from_number(replica::level::of_state(keys)).ok();
     let level = level.filter(|level| *level >= Incarnation::SINCE)?;
     let vault = Vault::new(secret);
+    let mut state = State::take(&vault, &mut keys.clone());
+
     let mut new = Incarnation::first(random);
-    let mut batch = Batch::default();
-    let mut tables = Tables::take(&vault, &mut keys.clone());
-    if let Some(old) = tables.incarnation() {
+    if let Some(old) = state.members.incarnation() {
         new.supersede(old);
     }
-
-    tables.incarnation.put(new);
-    tables.stage(&vault, level, &mut batch);
+    state.members.incarnation.put(new);
 
     if level >= CloudLevel::V5 {
-        let mut volumes = cloud_state::volume::Tables::take(&vault, &mut keys.clone());
-        cloud_volume::doubt_free_volumes(&mut volumes);
-        volumes.stage(&vault, level, &mut batch);
+        cloud_volume::doubt_free_volumes(&mut state.volume);
     }
+    cloud_compute::doubt_all_servers(&mut state);
+    cloud_compute::break_off_work(&mut state, now.into());
+    cloud_volume::break_off_work(&mut state, now.into());
 
+    let mut batch = Batch::default();
+    state.stage(&vault, &mut batch);
     apply(keys, batch.clone());
     Some(batch)
 }

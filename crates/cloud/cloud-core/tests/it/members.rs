@@ -11,6 +11,7 @@ use http_core::{Fault, Request};
 use replica::{Event, Machine, QuorumInfo};
 use serde_json::{Value, json};
 use std::time::Duration;
+use types::Utime;
 
 fn member(name: &str, api: &str, peer: &str) -> Member {
     Member::new(name, api.parse().unwrap(), peer.parse().unwrap())
@@ -184,7 +185,9 @@ fn incarnation(w: &World) -> Option<Incarnation> {
 #[test]
 fn each_restore_is_a_new_incarnation_that_supersedes_its_ancestors() {
     let restored = |randoms: &[u8]| {
-        let restore = |keys: &mut _| randoms.iter().for_each(|n| drop(reincarnate(&[1; 32], keys, [*n; 32])));
+        let restore = |keys: &mut _| {
+            randoms.iter().for_each(|n| drop(reincarnate(&[1; 32], keys, Utime::default(), [*n; 32])))
+        };
         incarnation(&World::on(1, Options::default(), restore)).unwrap()
     };
     let original = restored(&[]);
@@ -201,7 +204,7 @@ fn a_cloud_gets_its_incarnation_when_it_is_finalized() {
     let mut w = World::on(1, Options::default(), |keys| {
         keys.retain(|key, _| key != replica::level::KEY && !key.starts_with("members/incarnation/"));
         let before = keys.clone();
-        assert!(reincarnate(&[1; 32], keys, [7; 32]).is_none() && *keys == before);
+        assert!(reincarnate(&[1; 32], keys, Utime::default(), [7; 32]).is_none() && *keys == before);
     });
     assert_eq!(incarnation(&w), None);
     run(&mut w, 0, &Command::Finalize).unwrap();

@@ -21,6 +21,7 @@ mod rebalancing;
 mod rows;
 mod server;
 mod tls;
+mod unchecked;
 
 pub use cpu::*;
 pub use crash::*;
@@ -40,3 +41,4 @@ pub use rebalancing::*;
 pub use rows::*;
 pub use server::*;
 pub use tls::{AcmeCertificate, OtherCas, TlsSettings};
+pub use unchecked::*;

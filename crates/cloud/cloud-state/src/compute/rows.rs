@@ -58,6 +58,8 @@ crate::table::tables! {
         crashes: super::crash::LastCrash,
         /// Those that start one after another.
         ordered_starts: super::ordered_start::OrderedStart,
+        /// Those that may run elsewhere.
+        unchecked: super::unchecked::UncheckedServer,
         /// What their TPMs keep.
         tpms: TpmState,
         /// What their firmware keeps.

@@ -19,6 +19,7 @@ mod live_resize;
 mod marks;
 mod members;
 mod migrations;
+mod old_records;
 mod overcommit;
 mod partial_failures;
 mod passthrough;

@@ -131,6 +131,12 @@ impl Members {
         all
     }
 
+    /// The only member gets a new store with these keys.
+    pub fn found_anew(&mut self, keys: Stored) {
+        self.kill(0, Duration::ZERO);
+        self.slots[0].store = Some(MemoryStore::new(NodeId(1), keys, true));
+    }
+
     /// A machine gets an empty store, and asks to join.
     pub fn join(&mut self, slot: usize) {
         self.kill(slot, Duration::ZERO);

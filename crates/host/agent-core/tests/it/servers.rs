@@ -350,7 +350,8 @@ fn a_restored_cloud_attaches_no_volume_that_an_unknown_guest_has_open() {
     w.run(25);
 
     w.opened_outside.insert(format!("volumes/volume-{open}"));
-    cloud_core::members::reincarnate(&crate::members::SECRET, w.members.keys(0), [7; 32]).unwrap();
+    let now = crate::world::START + w.now;
+    cloud_core::members::reincarnate(&crate::members::SECRET, w.members.keys(0), now, [7; 32]).unwrap();
     w.kill_cloud();
     w.run(100);
 

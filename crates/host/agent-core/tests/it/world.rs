@@ -269,6 +269,15 @@ impl World {
         self.follow_members();
     }
 
+    /// A cloud with these keys and a new log takes the place of the only member.
+    pub fn replace_cloud(&mut self, keys: replica::Stored) {
+        self.members.found_anew(keys);
+        self.follow_members();
+
+        self.jobs_term = 0;
+        self.kill_cloud();
+    }
+
     /// As a cloud that an earlier release has made. Nothing may need level 2 yet.
     pub fn go_back_to_level_1(&mut self) {
         self.members.keys(0).remove(replica::level::KEY);

@@ -1,0 +1,98 @@
+//! Servers whose guests may run where the cloud does not know them: on another host than old records say, or
+//! on the machine that had their host's name before.
+//!
+//! RBD's lock does not stop two writers. So such a server starts only after its own host has reported its
+//! guest, or the storage has shown that nobody has its disks open.
+
+use crate::actions::tasks;
+use cloud_state::State;
+use cloud_state::compute::{DiskJob, Server, ServersBy, Tables, UncheckedServer};
+use cloud_state::feed::Changes;
+use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
+use cloud_state::table::Row;
+use host_state::Power;
+
+/// Stands before a server's id in the key of its job.
+const JOB_PREFIX: &str = "unchecked-server/";
+
+/// The records have gone back in time.
+pub fn doubt_all_servers(state: &mut State) {
+    let ids = state.compute.servers.by(ServersBy::All).map(|server| server.id.clone()).collect();
+    doubt(state, ids);
+}
+
+/// A host has got a new secret, which may be for another machine.
+pub fn doubt_servers_of(state: &mut State, host: &str) {
+    let ids = state.compute.servers.by(ServersBy::Host(host)).map(|server| server.id.clone()).collect();
+    doubt(state, ids);
+}
+
+fn doubt(state: &mut State, ids: Vec<String>) {
+    if state.level() < UncheckedServer::SINCE {
+        return;
+    }
+
+    for server in ids {
+        touch_hosts(&mut state.compute, &server);
+        state.compute.unchecked.put(UncheckedServer { server });
+    }
+}
+
+fn touch_hosts(all: &mut Tables, id: &str) {
+    let hosts: Vec<String> = all.servers.get(id).into_iter().flat_map(Server::hosts).cloned().collect();
+    for host in hosts {
+        all.touch(&host);
+    }
+}
+
+pub fn is_unchecked(all: &Tables, id: &str) -> bool {
+    !all.unchecked.is_empty() && all.unchecked.get(id).is_some()
+}
+
+/// No unknown guest has the server's disks.
+pub fn clear(all: &mut Tables, id: &str) {
+    if is_unchecked(all, id) {
+        all.unchecked.remove(id);
+        touch_hosts(all, id);
+    }
+}
+
+/// It fails, and is repeated, while a client has a disk open. A guest that should be on its own host is left
+/// to that host's report.
+fn job(state: &State, id: &str) -> Option<JobSpec> {
+    state.compute.unchecked.get(id)?;
+    let server = state.compute.servers.get(id)?;
+    if matches!(server.power, Power::Running | Power::Paused) && server.host.is_some() {
+        return None;
+    }
+
+    let images = tasks::unshared_disks(state, server);
+    Some(JobSpec::Disks(DiskJob::AwaitClosed { images, is_reported: false }))
+}
+
+pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
+    let key = |id: &str| format!("{JOB_PREFIX}{id}");
+
+    match update {
+        JobUpdate::All(jobs) => {
+            for row in state.compute.unchecked.iter() {
+                jobs.extend(job(state, &row.server).map(|spec| Job { key: key(&row.server), spec }));
+            }
+        }
+        JobUpdate::Only(specs) => {
+            let servers = changes.of::<Server>().filter(|id| is_unchecked(&state.compute, id));
+            for id in changes.of::<UncheckedServer>().chain(servers) {
+                specs.insert(key(id), job(state, id));
+            }
+        }
+    }
+}
+
+pub fn finished(state: &mut State, done: &Job, outcome: &JobOutcome) {
+    if let Some(id) = done.key.strip_prefix(JOB_PREFIX)
+        && *outcome == JobOutcome::Done
+        && job(state, id).as_ref() == Some(&done.spec)
+    {
+        clear(&mut state.compute, id);
+    }
+}

@@ -1,0 +1,20 @@
+//! [`UncheckedServer`]: a server that must not start yet.
+
+use crate::table::Row;
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+
+/// A guest may have its disks open without the cloud's knowledge.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct UncheckedServer {
+    pub server: String,
+}
+
+impl Row for UncheckedServer {
+    const PREFIX: &'static str = "compute/unchecked/";
+    const SINCE: CloudLevel = CloudLevel::V5;
+
+    fn key(&self) -> String {
+        self.server.clone()
+    }
+}

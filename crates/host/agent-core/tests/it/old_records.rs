@@ -1,0 +1,248 @@
+//! A cloud whose records are older than its storage and its hosts, as after a restore.
+
+use crate::members::SECRET;
+use crate::migrations::{act, boot, copies, host_of, migrate, site, until};
+use crate::servers::{id_of, settle, status, volume_root};
+use crate::volume_moves::{add_backends, retype};
+use crate::world::{START, World};
+use cloud_core::members::{reincarnate, state_of};
+use cloud_state::Owned;
+use cloud_state::compute::Step;
+use cloud_state::vault::Vault;
+use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Prepare, Undo};
+use cloud_state::volume::{ServerSnapshotStatus, Task};
+use http_core::Method::{Get, Post, Put};
+use libvirt_core::State::Running;
+use replica::{Batch, Stored};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+fn backup(w: &mut World) -> Stored {
+    w.members.keys(0).clone()
+}
+
+fn reincarnated(w: &World, mut keys: Stored) -> Stored {
+    reincarnate(&SECRET, &mut keys, START + w.now, [7; 32]).unwrap();
+    keys
+}
+
+fn restore(w: &mut World, keys: Stored) {
+    let keys = reincarnated(w, keys);
+    w.replace_cloud(keys);
+    w.run(100);
+}
+
+fn begin(w: &mut World, server: &str, action: Value) -> Value {
+    let (status, body) = act(w, server, "79", action);
+    assert!(status < 300, "{body}");
+    serde_json::from_str(&body).unwrap_or_default()
+}
+
+fn until_status(w: &mut World, path: &str, kind: &str, status: &str) {
+    until(w, |w| w.ok(Get, path, Value::Null)[kind]["status"] == status);
+}
+
+/// Gives a free volume's id and path.
+fn create_volume(w: &mut World) -> (String, String) {
+    add_backends(w);
+    let volumes = format!("{}/volumes", volume_root(w));
+    let id = id_of(&w.ok(Post, &volumes, json!({"volume": {"size": 1, "volume_type": "ceph"}})));
+    let path = format!("{volumes}/{id}");
+
+    until_status(w, &path, "volume", "available");
+    (id, path)
+}
+
+#[test]
+fn a_move_that_has_ended_since_keeps_its_image() {
+    let (mut w, _) = site(1, 1);
+    let (id, path) = create_volume(&mut w);
+    w.ok(Post, &format!("{path}/action"), retype("fast"));
+    let keys = backup(&mut w);
+
+    w.run(50);
+    let image = w.state().unwrap().volume.location(&id).unwrap();
+    assert_eq!(image.pool.name, "fast");
+
+    restore(&mut w, keys);
+    assert!(w.contents.exists(&image.to_string()), "the volume's only image is deleted");
+
+    let why = w.state().unwrap().volume.volumes.get(&id).unwrap().why.clone().unwrap();
+    assert!(why.contains(&image.to_string()), "{why}");
+    assert_eq!(w.state().unwrap().faults(), [""; 0]);
+}
+
+#[test]
+fn a_volume_is_not_reverted_again() {
+    let (mut w, _) = site(1, 1);
+    let (id, path) = create_volume(&mut w);
+    let snapshots = format!("{}/snapshots", volume_root(&mut w));
+    let snapshot = id_of(&w.ok(Post, &snapshots, json!({"snapshot": {"volume_id": id}})));
+    until_status(&mut w, &format!("{snapshots}/{snapshot}"), "snapshot", "available");
+
+    w.ok(Post, &format!("{path}/action"), json!({"revert": {"snapshot_id": snapshot}}));
+    let keys = backup(&mut w);
+
+    let state = state_of(&SECRET, reincarnated(&w, keys.clone()));
+    assert_eq!(state.volume.volumes.get(&id).unwrap().task, Some(Task::Extend(1)));
+
+    restore(&mut w, keys);
+    let volume = w.state().unwrap().volume.volumes.get(&id).unwrap();
+    assert_eq!(volume.task, None);
+    assert!(volume.why.as_ref().unwrap().contains("restored"), "{:?}", volume.why);
+}
+
+#[test]
+fn a_server_is_not_rebuilt_again() {
+    let (mut w, network) = site(1, 1);
+    let id = boot(&mut w, &network, "small");
+    let image = begin(&mut w, &id, json!({"createImage": {"name": "i"}}))["image_id"].take();
+    settle(&mut w, &id, "ACTIVE");
+
+    begin(&mut w, &id, json!({"rebuild": {"imageRef": image}}));
+    let keys = backup(&mut w);
+    settle(&mut w, &id, "ACTIVE");
+
+    // A new disk would not have this size.
+    let root = format!("{id}_disk");
+    w.disks.get_mut(&root).unwrap().0 = 7;
+
+    restore(&mut w, keys);
+    assert_eq!(w.disks[&root].0, 7, "what the guest has written since is gone");
+    assert_eq!(status(&mut w, &id), "ERROR");
+
+    begin(&mut w, &id, json!({"reboot": {"type": "HARD"}}));
+    settle(&mut w, &id, "ACTIVE");
+}
+
+/// The keys after a server's task has passed so many steps.
+fn after_steps(mut keys: Stored, server: &str, count: usize) -> Stored {
+    let mut state = state_of(&SECRET, keys.clone());
+    let mut server = state.compute.servers.get(server).map(Owned::for_cloud).unwrap();
+    server.task.as_mut().unwrap().steps.drain(..count);
+    state.compute.save(server);
+
+    let mut batch = Batch::default();
+    state.stage(&Vault::new(&SECRET), &mut batch);
+    keys.extend(batch.changes.into_iter().map(|(key, value)| (key, value.unwrap())));
+    keys
+}
+
+fn stages(keys: Stored, server: &str) -> Vec<SnapshotStage> {
+    let state = state_of(&SECRET, keys);
+    let task = &state.compute.servers.get(server).unwrap().task;
+    let stage = |(_, step): &(_, Step)| match step {
+        Step::Snapshot { stage, .. } => Some(*stage),
+        _ => None,
+    };
+    task.iter().flat_map(|task| &task.steps).filter_map(stage).collect()
+}
+
+#[test]
+fn a_servers_snapshot_is_neither_taken_nor_rolled_back_to_again() {
+    let (mut w, network) = site(1, 1);
+    let id = boot(&mut w, &network, "small");
+    let snapshots = format!("/compute/servers/{id}/snapshots");
+    let snapshot = id_of(&w.ok(Post, &snapshots, json!({"snapshot": {"name": "k"}})));
+    let taking = backup(&mut w);
+    settle(&mut w, &id, "ACTIVE");
+
+    w.ok(Post, &format!("{snapshots}/{snapshot}/rollback"), json!({"stop": true}));
+    let stopping = backup(&mut w);
+    assert_eq!(stages(stopping.clone(), &id), [Prepare, Apply, CleanUp]);
+
+    for (passed, expected) in [(0, vec![]), (1, vec![CleanUp]), (2, vec![Undo, CleanUp])] {
+        let keys = after_steps(stopping.clone(), &id, passed);
+        assert_eq!(stages(reincarnated(&w, keys), &id), expected, "after {passed} steps");
+    }
+
+    restore(&mut w, taking);
+    let status = w.state().unwrap().volume.server_snapshots.get(&snapshot).unwrap().status;
+    assert_eq!(status, ServerSnapshotStatus::Error);
+}
+
+#[test]
+fn a_server_that_has_moved_since_starts_only_when_its_other_guest_has_ended() {
+    let (mut w, network) = site(1, 2);
+    let moved = boot(&mut w, &network, "small");
+    let unmoved = boot(&mut w, &network, "small");
+    let keys = backup(&mut w);
+
+    migrate(&mut w, &moved, 1);
+    until(&mut w, |w| host_of(w, &moved) == "node-1");
+    settle(&mut w, &moved, "ACTIVE");
+    w.run(25);
+
+    w.opened_outside.extend([&moved, &unmoved].map(|id| format!("vms/{id}_disk")));
+    restore(&mut w, keys);
+    assert!(!copies(&w, &moved).contains(&(0, Running)));
+
+    // Its own host has vouched for this guest, so its next start waits for nothing.
+    begin(&mut w, &unmoved, json!({"reboot": {"type": "HARD"}}));
+    settle(&mut w, &unmoved, "ACTIVE");
+
+    w.power_cut(1);
+    w.opened_outside.clear();
+    until(&mut w, |w| copies(w, &moved).contains(&(0, Running)));
+}
+
+#[test]
+fn a_machine_that_takes_a_hosts_name_starts_no_guest_that_still_runs_on_the_former() {
+    let (mut w, network) = site(1, 1);
+    let id = boot(&mut w, &network, "small");
+    w.opened_outside.insert(format!("vms/{id}_disk"));
+
+    w.wipe(0, libvirt_core::FaultProfile::GOOD);
+    let admitted = w.ok(Post, "/compute/agents", json!({"agent": {"host": "node-0"}}));
+    w.hosts[0].secret = admitted["agent"]["secret"].as_str().unwrap().to_owned();
+    w.revive(0);
+    w.run(100);
+    assert!(!copies(&w, &id).contains(&(0, Running)), "two guests have the disk open");
+
+    w.opened_outside.clear();
+    until(&mut w, |w| copies(w, &id) == [(0, Running)]);
+}
+
+#[test]
+fn a_guest_that_was_rebooted_since_can_be_rebooted() {
+    let (mut w, network) = site(1, 1);
+    let id = boot(&mut w, &network, "small");
+    let reboot = |w: &mut World| {
+        begin(w, &id, json!({"reboot": {"type": "HARD"}}));
+        settle(w, &id, "ACTIVE");
+    };
+
+    let keys = backup(&mut w);
+    reboot(&mut w);
+    restore(&mut w, keys);
+
+    let boots = w.boots;
+    reboot(&mut w);
+    assert_eq!(w.boots, boots + 1);
+}
+
+#[test]
+fn a_host_gets_the_state_of_a_restored_cloud_that_has_counted_as_many_changes() {
+    for changes in 1..=3 {
+        let (mut w, network) = site(1, 1);
+        let id = boot(&mut w, &network, "small");
+        let keys = backup(&mut w);
+
+        let rename = |w: &mut World, name: &str| {
+            w.ok(Put, &format!("/compute/v2.1/servers/{id}"), json!({"server": {"name": name}}));
+        };
+        for n in 0..changes {
+            rename(&mut w, &format!("former-{n}"));
+        }
+        w.run(25);
+
+        w.hosts[0].cut_until = Duration::MAX;
+        let keys = reincarnated(&w, keys);
+        w.replace_cloud(keys);
+        rename(&mut w, "restored");
+        w.hosts[0].cut_until = Duration::ZERO;
+        w.run(25);
+
+        assert_eq!(w.hosts[0].desired.servers[0].guest.name, "restored", "after {changes} changes");
+    }
+}
