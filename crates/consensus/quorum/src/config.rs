@@ -109,6 +109,11 @@ impl Timing {
         self.lease + self.lease / 16
     }
 
+    /// How long a leader waits for its own disk, when the others have committed without it.
+    pub(crate) fn leader_stall(&self) -> Duration {
+        self.election * 5
+    }
+
     /// The lease as it is compared with a peer's.
     pub(crate) fn lease_us(&self) -> u64 {
         u64::try_from(self.lease.as_micros()).unwrap_or(u64::MAX)

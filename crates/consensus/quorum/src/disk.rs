@@ -138,6 +138,12 @@ pub fn meta_id(meta: &Bytes) -> Result<NodeId, DencError> {
     Ok(NodeId(denc::from_bytes_exact::<Meta>(meta)?.id))
 }
 
+/// The name under which a meta record's identity is a member, if it is one.
+pub fn meta_name(meta: &Bytes) -> Result<Option<String>, DencError> {
+    let mut meta: Meta = denc::from_bytes_exact(meta)?;
+    Ok(meta.conf.names.remove(&meta.id))
+}
+
 /// Checks what was read and gives the identity, the log and whether this store ever took part in an election.
 pub(crate) fn open(loaded: &Loaded) -> Result<(u64, MemLog, bool), LoadError> {
     let meta: Meta = denc::from_bytes_exact(&loaded.meta)?;

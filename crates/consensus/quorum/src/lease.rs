@@ -12,8 +12,9 @@
 //! - **The price.** While a follower may hold a lease, no entry is shown to anyone (applied, acknowledged)
 //!   before that follower has stored it. And a follower does not read while its log holds an entry that it
 //!   has not applied. So every reader knows everything that anyone was shown. A follower that does not answer
-//!   costs writes at most one lease length. (Stock waits for every member of the quorum, and calls an
-//!   election after `mon_accept_timeout`.)
+//!   costs writes at most one lease length. One that answers but stores nothing costs two: after the first,
+//!   its lease is not renewed. (Stock waits for every member of the quorum, and calls an election after
+//!   `mon_accept_timeout`.)
 //! - **A new leader** waits until every lease of its predecessors has run out, except for holders that it has
 //!   heard in its own term. It need not wait for the leader of the term before. That one held no follower's
 //!   lease, and its own ended with the promises. Predecessors give no more leases once a successor may be the

@@ -27,6 +27,7 @@
 //!    any member has given out by then. `lease.rs` has the argument.
 //! 5. *It goes on* when a majority can talk. With the default timing, in simulation, writes pause for a lease
 //!    (0.85 s) when a follower dies, and for one and a half seconds (two at most) when the leader dies.
+//!    A follower whose disk hangs costs two leases, and such a leader steps down after five seconds.
 //!
 //! # Why `NodeId`s are random
 //!
@@ -36,7 +37,8 @@
 //! leader removes the former identity, if it hears nothing from it any more, and lets the new one in.
 //!
 //! Somebody may restore an old copy of a store under its old identity. [`Fault::LogLost`] tells that, as soon
-//! as the leader counts on an entry that is missing. From then on the member takes no part.
+//! as the leader counts on an entry that is missing. The member then takes no part until it restarts. A
+//! later leader does not know what was acknowledged, and sends it the missing entries.
 //!
 //! # How a shell stores it
 //!
@@ -81,6 +83,7 @@ mod log;
 mod machine;
 mod members;
 mod snapshot;
+mod stall;
 mod view;
 
 pub use codec::{
@@ -90,7 +93,7 @@ pub use codec::{
 #[cfg(any(test, feature = "planted"))]
 pub use config::Planted;
 pub use config::{Config, Limits, Moment, NodeId, Timing, TimingError};
-pub use disk::{LoadError, Loaded, bootstrap_meta, joiner_meta, meta_id};
+pub use disk::{LoadError, Loaded, bootstrap_meta, joiner_meta, meta_id, meta_name};
 pub use event::{Commit, Effect, Event, Member, Payload, Persist, Refusal};
 pub use forced::{ForcedMembers, force_members};
 pub use guard::Fault;

@@ -21,6 +21,7 @@ use crate::lease::{FollowerLease, LeaderLeases};
 use crate::log::{MemLog, Point};
 use crate::members::PendingMembership;
 use crate::snapshot::Offered;
+use crate::stall::Stall;
 use bytes::Bytes;
 use denc::{Encoder, Features};
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
@@ -30,6 +31,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Elections that a member may have missed. A peer could otherwise use up all terms with one message.
 const TERM_JUMP_MAX: u64 = 1 << 32;
+/// Messages that wait for one transaction. More come only while the disk hangs, and Raft repeats what is lost.
+const HELD_MESSAGES_MAX: usize = 1024;
 
 /// A transaction that is on its way to the disk, and what waits for it.
 struct Pending {
@@ -53,6 +56,10 @@ pub(crate) struct Leading {
     pub next_tick: Moment,
     /// Since when a snapshot is on its way to a member.
     pub(crate) snapshots: BTreeMap<u64, Moment>,
+    /// Committed entries wait for the disk of a lease holder.
+    holder_stall: Stall,
+    /// Entries that a majority has stored wait for our own disk.
+    disk_stall: Stall,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -281,6 +288,11 @@ impl Quorum {
     }
 
     fn timers(&mut self) {
+        let patience = self.cfg.timing.leader_stall();
+        if self.leading.as_ref().is_some_and(|l| l.disk_stall.exceeds(patience, self.now)) {
+            return self.step_down();
+        }
+
         if self.raw.raft.state == StateRole::Leader {
             let due = self.leading.as_ref().is_some_and(|l| l.next_tick <= self.now);
             if due {
@@ -592,6 +604,7 @@ impl Quorum {
         let known = m.term <= self.durable_term || prevote;
         let now = planted!(self.cfg, SendBeforePersist) || (free && known);
         match self.pending.back_mut() {
+            Some(p) if !now && p.messages.len() >= HELD_MESSAGES_MAX => {}
             Some(p) if !now => p.messages.push(m),
             _ => self.send(m),
         }
@@ -704,8 +717,16 @@ impl Quorum {
             }
 
             let next_tick = self.now.plus(self.cfg.timing.heartbeat);
-            self.leading =
-                Some(Leading { term, first, ready: false, leases, next_tick, snapshots: BTreeMap::new() });
+            self.leading = Some(Leading {
+                term,
+                first,
+                ready: false,
+                leases,
+                next_tick,
+                snapshots: BTreeMap::new(),
+                holder_stall: Stall::default(),
+                disk_stall: Stall::default(),
+            });
         }
 
         let Some(l) = &mut self.leading else { return };
@@ -721,6 +742,10 @@ impl Quorum {
             self.visible = up_to;
             self.nudge = true;
         }
+
+        let log = &self.raw.raft.raft_log;
+        l.holder_stall.note(self.visible, self.handed, self.now);
+        l.disk_stall.note(log.persisted, log.committed, self.now);
     }
 
     /// Gives out what may be shown.
@@ -831,10 +856,15 @@ impl Quorum {
     fn give_lease(&mut self, to: u64) -> Option<Echo> {
         let l = self.leading.as_ref()?;
         let raft = &self.raw.raft;
+
+        // Otherwise a holder whose disk hangs would renew its lease for ever, and nothing more would be shown.
+        let is_stalled = l.holder_stall.exceeds(self.cfg.timing.lease, self.now);
+        let needed = if is_stalled { self.handed } else { self.visible };
+
         let may = l.ready
             && self.is_voter(to)
             && !raft.has_pending_conf()
-            && raft.prs().get(to).is_some_and(|p| p.matched >= self.visible)
+            && raft.prs().get(to).is_some_and(|p| p.matched >= needed)
             && self.covered(l, self.now);
 
         if !may {

@@ -252,3 +252,37 @@ fn a_lost_follower_stops_writes_for_a_lease_at_most() {
     // A lease, its margin, and the client's own pauses.
     assert!(all[39] < 1200, "{all:?}");
 }
+
+fn hang_disk(w: &mut World, slot: usize) {
+    w.nodes[slot].disk_hangs_until = w.t + 60 * SEC;
+}
+
+#[test]
+fn a_follower_whose_disk_hangs_stops_writes_for_two_leases_at_most() {
+    for seed in testkit::seeds(0..2) {
+        let outage = outage_ms(seed, |w, leader| hang_disk(w, (leader + 1) % 3));
+        assert!(outage < 2200, "seed {seed}: {outage} ms");
+    }
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_is_replaced() {
+    for seed in testkit::seeds(0..2) {
+        let outage = outage_ms(seed, hang_disk);
+        assert!(outage < 10_000, "seed {seed}: {outage} ms");
+    }
+}
+
+#[test]
+fn a_leader_stays_when_no_other_disk_is_faster() {
+    let mut w = World::new(0, 3, Planted::None, false);
+    w.no_faults = true;
+    w.run(6 * SEC);
+
+    let leader = w.nodes.iter().position(|n| n.leads).expect("somebody leads after five seconds");
+    for slot in 0..3 {
+        hang_disk(&mut w, slot);
+    }
+    w.run(14 * SEC);
+    assert!(w.nodes[leader].leads);
+}

@@ -78,6 +78,8 @@ pub struct Node {
     /// The offer of the state that is fetched.
     fetching: Option<Bytes>,
     pub slow_disk: bool,
+    /// No sync that begins earlier ends before then.
+    pub disk_hangs_until: u64,
     pub paused_until: u64,
     clock_start: u64,
     clock_origin: u64,
@@ -196,6 +198,7 @@ impl World {
             view: None,
             fetching: None,
             slow_disk: false,
+            disk_hangs_until: 0,
             paused_until: 0,
             clock_start: 0,
             clock_origin: 0,
@@ -443,8 +446,10 @@ impl World {
             true => self.rng.range(100 * MS, 2 * SEC),
             false => self.rng.range(200, 8 * MS),
         };
+        let hangs_for = n.disk_hangs_until.saturating_sub(self.t);
+
         self.nodes[slot].syncing = count;
-        self.push(took, Ev::Synced { slot, incarnation });
+        self.push(hangs_for + took, Ev::Synced { slot, incarnation });
     }
 
     pub fn handle(&mut self, slot: usize, event: Event) {
