@@ -19,7 +19,8 @@ use anyhow::Context;
 use bytes::Bytes;
 use quorum::{Loaded, NodeId, Persist};
 use redb::{
-    Database, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableError, WriteTransaction,
+    Database, DatabaseError, ReadTransaction, ReadableDatabase, ReadableTable, StorageError, TableDefinition,
+    TableError, WriteTransaction,
 };
 use replica::{Batch, Proposal, Stage, StoreState, Sum, Write, level};
 use runtime::perf::Average;
@@ -69,11 +70,20 @@ pub struct Store {
     fence: Fence,
 }
 
+fn builder() -> redb::Builder {
+    let mut builder = Database::builder();
+    builder.set_cache_size(CACHE_BYTES);
+    // By itself, redb verifies its checksums only after a crash, and never when it reads.
+    builder.set_check_integrity_on_open(true);
+    builder
+}
+
 fn open_at(file: &Path, create: bool) -> anyhow::Result<Database> {
-    let mut b = Database::builder();
-    b.set_cache_size(CACHE_BYTES);
-    let db = if create { b.create(file) } else { b.open(file) };
-    db.with_context(|| format!("store {}", file.display()))
+    let db = if create { builder().create(file) } else { builder().open(file) };
+
+    let is_damaged = matches!(db, Err(DatabaseError::Storage(StorageError::Corrupted(_))));
+    let verdict = if is_damaged { " is damaged" } else { "" };
+    db.with_context(|| format!("store {}{verdict}", file.display()))
 }
 
 /// Makes a new store with these keys. One that is there is refused. With `seed` the member may found the
@@ -164,8 +174,8 @@ pub fn inspect(data: &Path, newest: u16) -> Held {
         return Held::Nothing;
     }
     let Ok(fence) = Fence::read(data, newest) else { return Held::State };
-    match Database::open(fence.database()) {
-        Err(redb::DatabaseError::DatabaseAlreadyOpen) => Held::InUse,
+    match builder().open(fence.database()) {
+        Err(DatabaseError::DatabaseAlreadyOpen) => Held::InUse,
         Err(_) => Held::State,
         Ok(db) => match read_all(&Store { db, fence }) {
             Ok(o) if o.loaded.applied == 0 && o.loaded.entries.is_empty() => Held::Blank,
@@ -644,6 +654,23 @@ mod tests {
         assert_eq!(sum_staged(&db.db).unwrap(), Some(both));
         put(&mut db, &[Write::DropStaged]).unwrap();
         assert_eq!(sum_staged(&db.db).unwrap(), Some(Sum::default()));
+    }
+
+    #[test]
+    fn a_store_that_was_damaged_after_a_clean_stop_is_refused() {
+        let d = tempfile::tempdir().unwrap();
+        create(d.path(), &keys(&[("secret", "passphrase")]), NodeId(5), true).unwrap();
+
+        let mut bytes = fs::read(first_file(d.path())).unwrap();
+        let at = bytes.windows(10).position(|window| window == b"passphrase").unwrap();
+        bytes[at] ^= 1;
+        fs::write(first_file(d.path()), bytes).unwrap();
+
+        for _restart in 0..2 {
+            let refusal = open(d.path(), "a", NodeId(5), 2).err().expect("it is refused");
+            assert!(refusal.to_string().contains("is damaged"), "{refusal:#}");
+            assert_eq!(inspect(d.path(), 2), Held::State);
+        }
     }
 
     #[test]
