@@ -181,6 +181,8 @@ pub struct Member<M: Machine> {
     /// The members by the program's own list.
     expected: BTreeSet<String>,
     join_requested_at: Option<Moment>,
+    /// Since when a majority has said that there is no quorum, while this member may found one.
+    blank_majority_since: Option<Moment>,
     /// We had a vote when we last looked.
     votes: bool,
     heard: InboundSessions,
@@ -233,6 +235,7 @@ impl<M: Machine> Member<M> {
             info: QuorumInfo::default(),
             expected: BTreeSet::new(),
             join_requested_at: None,
+            blank_majority_since: None,
             votes: false,
             heard: InboundSessions::default(),
             reached: BTreeSet::new(),

@@ -15,6 +15,8 @@ use types::AddrVec;
 
 /// Until it is let in, a member asks this often.
 const JOIN_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a founder with a majority waits for the other members. One that runs dials several times in it.
+const FOUNDING_PATIENCE: Duration = Duration::from_secs(5);
 
 impl<M: Machine> Member<M> {
     pub(super) fn reached(&mut self, name: String) {
@@ -270,6 +272,14 @@ impl<M: Machine> Member<M> {
         let others =
             self.expected.iter().filter(|n| **n != self.cfg.name && connected.contains(n.as_str())).count();
         if others < self.expected.len() / 2 {
+            self.blank_majority_since = None;
+            return;
+        }
+
+        // The majority may be wiped members of an old quorum, whose survivor has not said hello yet.
+        let since = *self.blank_majority_since.get_or_insert(self.now.steady);
+        let is_anyone_missing = others + 1 < self.expected.len();
+        if is_anyone_missing && self.now.steady.since(since) < FOUNDING_PATIENCE {
             return;
         }
 

@@ -63,6 +63,16 @@ struct Alone<M: Machine> {
 
 impl<M: Machine> Alone<M> {
     fn new(machine: M) -> Alone<M> {
+        let mut a = Alone::founder_of(&["a"], machine);
+        while !a.member.info().leads {
+            a.give(Input::Tick);
+        }
+
+        a
+    }
+
+    /// The member `a` with a new store, at its start.
+    fn founder_of(names: &[&str], machine: M) -> Alone<M> {
         let cfg = MemberConfig {
             name: "a".into(),
             cluster: Fsid::default(),
@@ -74,12 +84,8 @@ impl<M: Machine> Alone<M> {
         let loaded = Loaded { meta: quorum::joiner_meta(US), entries: vec![], applied: 0 };
         let now = Now { wall: Utime::from_secs(1000), steady: Moment(0) };
         let mut a = Alone { member: Member::new(cfg, machine, &loaded, now).unwrap(), ms: 0 };
-        a.member.expect(BTreeSet::from(["a".to_owned()]));
+        a.member.expect(names.iter().map(|name| (*name).to_owned()).collect());
         a.give(Input::Start);
-        while !a.member.info().leads {
-            a.give(Input::Tick);
-        }
-
         a
     }
 
@@ -225,4 +231,38 @@ fn a_leader_that_returns_before_it_has_a_successor_is_elected_anew() {
         a.give(Input::Tick);
     }
     assert!(a.member.info().leads);
+}
+
+/// The founder of three members, which has heard that `b` belongs to no quorum.
+fn founder_with_a_majority() -> Alone<Obedient> {
+    let mut a = Alone::founder_of(&["a", "b", "c"], Obedient);
+    a.give(Input::Heard(1, message(&Hello { name: "b".into(), node: 6, ..Hello::default() })));
+    a
+}
+
+#[test]
+fn two_wiped_members_found_no_quorum_beside_a_survivor_that_says_hello_last() {
+    let mut a = founder_with_a_majority();
+    for _ in 0..30 {
+        a.give(Input::Tick);
+    }
+
+    a.give(Input::Heard(2, message(&Hello { name: "c".into(), node: 7, belongs: true, ..Hello::default() })));
+    for _ in 0..100 {
+        a.give(Input::Tick);
+    }
+    assert!(!a.member.belongs());
+}
+
+#[test]
+fn a_quorum_is_founded_at_once_with_all_members_and_after_a_while_with_a_majority() {
+    let mut a = founder_with_a_majority();
+    a.give(Input::Heard(2, message(&Hello { name: "c".into(), node: 7, ..Hello::default() })));
+    assert!(a.member.belongs());
+
+    let mut a = founder_with_a_majority();
+    for _ in 0..100 {
+        a.give(Input::Tick);
+    }
+    assert!(a.member.belongs());
 }
