@@ -148,6 +148,20 @@ impl MonCore {
         self.effects.push(MonEffect::Expel(name));
     }
 
+    /// Takes members out of the quorum that the map lacks. A monitor becomes one when its removal overtakes its
+    /// admission. Its vote would count, although no command shows it or can remove it.
+    pub(crate) fn expel_unlisted(&mut self) {
+        if self.members.names.len() == 1 {
+            return;
+        }
+
+        for name in &self.members.names {
+            if !self.view.monmap().mons.contains_key(name) {
+                self.effects.push(MonEffect::Expel(name.clone()));
+            }
+        }
+    }
+
     /// The quorum's members are these now. A monitor that was to leave and has left goes out of the monitor
     /// map.
     pub(crate) fn members_changed(&mut self, names: &[String]) {

@@ -33,6 +33,7 @@ impl MonCore {
         let probes = self.volatile.probes.due(&self.view);
         self.effects.extend(probes.into_iter().map(|(name, probe)| MonEffect::Probe(name, probe)));
         self.send_digests();
+        self.expel_unlisted();
 
         self.volatile.periodic.tick(self.view.now);
         if self.proposals.is_in_flight() {

@@ -218,6 +218,25 @@ fn who_is_no_member_any_more_ends_its_sessions_at_once() {
 }
 
 #[test]
+fn a_monitor_that_joins_while_it_is_removed_from_the_map_is_expelled() {
+    let mut w = World::new(0);
+    assert_eq!(w.command(Role::Mon, r#"{"prefix":"mon add","name":"b","addr":"v2:10.9.0.2:3300"}"#).0, 0);
+    assert_eq!(w.command(Role::Mon, r#"{"prefix":"mon add","name":"c","addr":"v2:10.9.0.3:3300"}"#).0, 0);
+
+    w.event(MonEvent::JoinRequested { name: "b".into(), node: 9, addrs: Default::default() });
+    assert_eq!(w.command(Role::Mon, r#"{"prefix":"mon rm","name":"b"}"#).0, 0);
+    w.event(MonEvent::Members(vec!["a".into(), "b".into(), "c".into()]));
+
+    let mut expelled = Vec::new();
+    for effect in w.core.handle(w.now(), MonEvent::Tick) {
+        if let MonEffect::Expel(name) = effect {
+            expelled.push(name);
+        }
+    }
+    assert_eq!(expelled, ["b"]);
+}
+
+#[test]
 fn who_asks_in_vain_to_join_does_not_fill_the_log() {
     let mut w = World::new(1);
     let request_join = |w: &mut World, name: &str| {
