@@ -93,6 +93,8 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let core_cfg = core_config(config);
     let auth = core_cfg.auth.clone();
     let core = MonCore::new(core_cfg, opened.keys, env.clone()).map_err(|e| anyhow::anyhow!(e))?;
+    crate::setup::check_owner(&name, &opened.loaded.meta, core.monmap())?;
+
     let rank = core.rank();
     let addrs = core.monmap().addrs_of_rank(rank).cloned().unwrap_or_default();
 
