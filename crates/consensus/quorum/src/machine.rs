@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Elections that a member may have missed. A peer could otherwise use up all terms with one message.
 const TERM_JUMP_MAX: u64 = 1 << 32;
-/// Messages that wait for one transaction. More come only while the disk hangs, and Raft repeats what is lost.
+/// Messages that wait for one transaction. More come only if the disk hangs; Raft repeats what is lost.
 const HELD_MESSAGES_MAX: usize = 1024;
 
 /// A transaction that is on its way to the disk, and what waits for it.
@@ -857,7 +857,7 @@ impl Quorum {
         let l = self.leading.as_ref()?;
         let raft = &self.raw.raft;
 
-        // Otherwise a holder whose disk hangs would renew its lease for ever, and nothing more would be shown.
+        // Otherwise a holder whose disk hangs would renew its lease for ever, and stop all writes.
         let is_stalled = l.holder_stall.exceeds(self.cfg.timing.lease, self.now);
         let needed = if is_stalled { self.handed } else { self.visible };
 

@@ -148,8 +148,8 @@ impl MonCore {
         self.effects.push(MonEffect::Expel(name));
     }
 
-    /// Takes members out of the quorum that the map lacks. A monitor becomes one when its removal overtakes its
-    /// admission. Its vote would count, although no command shows it or can remove it.
+    /// Takes members out of the quorum that the map lacks. A monitor becomes one when its removal overtakes
+    /// its admission. Its vote would count, although no command shows it or can remove it.
     pub(crate) fn expel_unlisted(&mut self) {
         if self.members.names.len() == 1 {
             return;
