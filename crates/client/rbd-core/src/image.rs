@@ -412,13 +412,13 @@ impl<R: Host> Image<R> {
     }
 
     /// False where the side of a mirrored image forbids this client's changes.
-    fn is_open_side(&self, for_bytes: bool) -> bool {
+    pub(crate) fn is_open_side(&self, for_bytes: bool) -> bool {
         let header = self.0.header.borrow();
         let is_copy = header.has(feature::NON_PRIMARY);
         match self.0.access.get() {
             Access::User => !is_copy,
             Access::Operator => !is_copy || !for_bytes,
-            Access::Replayer => is_copy && !mirror::is_being_promoted(&header),
+            Access::Replayer { seen } => is_copy && !mirror::is_promoted_since(&header, seen),
         }
     }
 

@@ -9,7 +9,7 @@
 //! has ended. Its successor has written since.
 
 use crate::directory;
-use crate::state::{Access, Image};
+use crate::state::Image;
 use messages::ops::{Watch, watch_op};
 use messages::{OpCode, OsdFlags, OsdOp};
 use rados_core::{Host, Note, Op};
@@ -43,12 +43,10 @@ impl<R: Host> Image<R> {
         Box::pin(self.renew_expired_lease()).await
     }
 
-    /// The same right before a change. The renewal may show that the image was demoted since its work began.
+    /// The same right before a change. The renewal may show that the image has changed sides meanwhile.
     pub(crate) async fn lease_for_change(&self) -> Result<(), Errno> {
         self.renew_lease().await?;
-
-        let is_copy = self.0.header.borrow().has(feature::NON_PRIMARY);
-        if is_copy && self.0.access.get() == Access::User { Err(Errno::EROFS) } else { Ok(()) }
+        if self.is_open_side(false) { Ok(()) } else { Err(Errno::EROFS) }
     }
 
     async fn renew_expired_lease(&self) -> Result<(), Errno> {

@@ -40,8 +40,9 @@ pub(crate) enum Access {
     User,
     /// It changes sides or removes the image, and writes no bytes of its own.
     Operator,
-    /// It changes a copy only, and stops when a promotion begins.
-    Replayer,
+    /// It changes a copy only, and stops for good when a promotion begins. Its work was planned while `seen`
+    /// was the newest mirror snapshot.
+    Replayer { seen: SnapId },
 }
 
 /// An open image. Cloning clones the handle.

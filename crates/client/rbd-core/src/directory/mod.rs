@@ -22,6 +22,6 @@ pub(crate) use entries::{ignore, link, listed, remove_parts};
 pub(crate) use namespaces::namespace_name;
 pub(crate) use remove::{find_for_removal, is_half_removed, remove_from};
 pub(crate) use trash::{
-    TRASHED_BY_MIGRATION, TRASHED_BY_MIRRORING, begin_removal, id_to_remove, is_being_removed, restore,
-    state, trash_move_by,
+    TRASHED_BY_MIGRATION, TRASHED_BY_MIRRORING, begin_removal, cancel_move, id_to_remove, is_being_removed,
+    restore, state, trash_move_by,
 };

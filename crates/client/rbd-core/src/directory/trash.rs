@@ -196,6 +196,27 @@ async fn take_over_move<R: Rados>(pool: &Pool<R>, id: &str, entry: &TrashImage) 
     pool.operate(names::TRASH, Op::write().omap_set(&[pair].into())).await.map(drop)
 }
 
+/// Takes back a move that ended at its first step, which has left the image in use. False for any other.
+pub(crate) async fn cancel_move<R: Rados>(
+    pool: &Pool<R>,
+    id: &str,
+    entry: &TrashImage,
+) -> Result<bool, Errno> {
+    if entry.state != state::MOVING {
+        return Ok(false);
+    }
+
+    let named = async { id_of(pool, &name_of(pool, id).await?).await };
+    match named.await {
+        Ok(named) if named == id => {}
+        Ok(_) | Err(Errno::ENOENT) => return Ok(false),
+        Err(e) => return Err(e),
+    }
+
+    let leave = trash_state_op(id, state::MOVING, state::MOVING).rbd("trash_remove", |e| e.put(id));
+    pool.operate(names::TRASH, leave).await.map(|_| true)
+}
+
 /// Takes an image out of the trash; an empty name is the one that it had. EINVAL for a migration's source,
 /// and EBUSY for an image whose move or removal has begun and not ended.
 pub async fn trash_restore<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> Result<(), Errno> {

@@ -74,8 +74,13 @@ pub(super) fn unfinished(snaps: &[MirrorSnap]) -> Option<&MirrorSnap> {
 }
 
 /// No daemon may change the image any more.
-pub(crate) fn is_being_promoted(header: &Header) -> bool {
+pub(super) fn is_being_promoted(header: &Header) -> bool {
     header.mirror_snaps().last().is_some_and(|last| last.is_orphan() || last.state == SnapState::Primary)
+}
+
+/// The same, or a promotion has followed the snapshot `seen`. The image may have been demoted again since.
+pub(crate) fn is_promoted_since(header: &Header, seen: SnapId) -> bool {
+    is_being_promoted(header) || header.mirror_snaps().iter().any(|snap| snap.id > seen && snap.is_original())
 }
 
 /// How the two sites know each other.

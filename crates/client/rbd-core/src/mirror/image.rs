@@ -132,6 +132,16 @@ impl<R: Host> Image<R> {
         self.take_mirror_snap(&mirror.global_id, &fields).await
     }
 
+    /// Raises the image's limit of snapshots if one more would not fit. While an image is not primary, nobody
+    /// else can raise it or remove a snapshot, so a change of sides could never end.
+    async fn make_room_for_snap(&self) -> Result<(), Errno> {
+        let needed = self.header().snaps.len() as u64 + 1;
+        match self.snap_limit().await? {
+            Some(limit) if limit < needed => self.set_snap_limit(Some(needed)).await,
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn completion(&self, snap: SnapId, objects: u64) -> Op {
         self.guarded().rbd("mirror_image_snapshot_set_copy_progress", |e| {
             e.put(&snap);
@@ -290,6 +300,7 @@ impl<R: Host> Image<R> {
         }
 
         let demote = async || {
+            self.make_room_for_snap().await?;
             self.change_side(true).await?;
             // Writers must know it before they get the lock again.
             self.announce_to_writers().await?;
@@ -332,6 +343,7 @@ impl<R: Host> Image<R> {
             let state = SnapState::NonPrimary as u8;
             let primary_snap = SnapId::HEAD.0;
             let orphan = MirrorNamespace { state, complete: true, primary_snap, ..Default::default() };
+            self.make_room_for_snap().await?;
             self.take_mirror_snap(&mirror.global_id, &orphan).await?;
             drop(alone);
             self.tell_update().await;
@@ -341,6 +353,7 @@ impl<R: Host> Image<R> {
             alone = self.alone().await?;
         }
 
+        self.make_room_for_snap().await?;
         let id = self.take_original(mirror, SnapState::Primary).await?;
         self.change_side(false).await?;
         self.reload().await?;

@@ -9,7 +9,7 @@ use super::resync;
 use super::settings::Settings;
 use super::transfer::Transfer;
 use super::trash::{self, RESYNC_RETENTION};
-use crate::directory::{self, Create, TRASHED_BY_MIRRORING, ignore};
+use crate::directory::{self, Create, ignore};
 use crate::error::{Error, refuse};
 use crate::header::{Header, Rbd};
 use crate::state::{Access, Image, Open};
@@ -65,6 +65,12 @@ struct Original {
     id: String,
     mirror: Mirror,
     header: Header,
+}
+
+/// The access for work that was planned by these snapshots of a copy. The peer may take long to answer, and
+/// an operator may promote the copy in that time.
+fn replayer(snaps: &[MirrorSnap]) -> Access {
+    Access::Replayer { seen: snaps.last().map_or(SnapId(0), |last| last.id) }
 }
 
 /// Whether an image has clones of version 1, which keep their snapshots protected.
@@ -184,8 +190,24 @@ impl<R: Host> Link<R> {
         Ok(id)
     }
 
-    async fn discard(&self, id: &str, mirror: &Mirror) -> Result<(), Error> {
-        trash::discard(&self.local, id, mirror, Duration::ZERO).await
+    /// Moves a copy to the trash, unless it has been promoted since it had `snaps`.
+    async fn discard(
+        &self,
+        id: &str,
+        mirror: &Mirror,
+        snaps: &[MirrorSnap],
+        min_delay: Duration,
+    ) -> Result<(), Error> {
+        let discard = async || trash::discard(&self.local, id, mirror, min_delay).await;
+
+        // While the daemon has the image open, a forced promotion waits for it, or fences it.
+        let unless_promoted =
+            async |copy: &Image<R>| if copy.is_open_side(true) { discard().await } else { Ok(()) };
+        match with(&self.local, id, replayer(snaps), unless_promoted).await {
+            // Nobody can open or promote a clone that has lost its parent.
+            Err(Error { errno: Errno::ENOENT, .. }) => discard().await,
+            done => done,
+        }
     }
 
     /// Removes the discarded copies whose time has come. One with clones or users waits for them.
@@ -202,6 +224,7 @@ impl<R: Host> Link<R> {
         &self,
         id: &str,
         mirror: &Mirror,
+        local: &[MirrorSnap],
         remote: &[MirrorSnap],
     ) -> Result<Option<Report>, Error> {
         if !history::position(&[], remote, &self.names()).is_ok_and(|at| at.next.is_some()) {
@@ -209,7 +232,7 @@ impl<R: Host> Link<R> {
             return Ok(Some(Report::unsettled(Replay::Starting, waiting.into())));
         }
 
-        trash::discard(&self.local, id, mirror, RESYNC_RETENTION).await?;
+        self.discard(id, mirror, local, RESYNC_RETENTION).await?;
         Ok(None)
     }
 
@@ -225,7 +248,7 @@ impl<R: Host> Link<R> {
             && let Some(last) = local.last().filter(|last| last.id > handover)
         {
             let go_back = async |copy: &Image<R>| Ok(copy.return_to(handover, last.id).await?);
-            if with(&self.local, id, Access::Replayer, go_back).await? {
+            if with(&self.local, id, replayer(local), go_back).await? {
                 return Ok(None);
             }
         }
@@ -236,10 +259,8 @@ impl<R: Host> Link<R> {
     /// The local image, after what a crash has left of its making or its end is cleared away.
     async fn local_image(&self, global: &str) -> Result<Option<(String, Mirror, Header)>, Error> {
         let Some((id, mirror)) = pool::find(&self.local, global).await? else { return Ok(None) };
-        let trashed = directory::trash_entry(&self.local, &id).await;
-        if mirror.is(ImageState::Creating) || trashed.is_ok_and(|entry| entry.source == TRASHED_BY_MIRRORING)
-        {
-            return self.discard(&id, &mirror).await.map(|()| None);
+        if mirror.is(ImageState::Creating) || trash::settle_move(&self.local, &id).await? {
+            return trash::discard(&self.local, &id, &mirror, Duration::ZERO).await.map(|()| None);
         }
 
         let header = Header::load(&self.local, &id, true).await?;
@@ -272,7 +293,7 @@ impl<R: Host> Link<R> {
             return Ok(());
         };
         let prune = async |copy: &Image<R>| Ok(copy.remove_mirror_snaps(|snap| snap.id < base.id).await?);
-        with(&self.local, id, Access::Replayer, prune).await
+        with(&self.local, id, replayer(local), prune).await
     }
 
     /// Does the next step for an image: a copy's making, a transfer, or its removal. `tell` hears the objects
@@ -298,7 +319,7 @@ impl<R: Host> Link<R> {
                 |snap: &MirrorSnap| !snap.is_demoted() && snap.fields.primary_uuid == self.remote_uuid;
             let is_same_pool = pool::uuid(&self.remote.in_namespace("")).await? == self.remote_uuid;
             if let Some((id, mirror, _)) = local.filter(|_| is_same_pool && snaps.iter().all(is_theirs)) {
-                self.discard(&id, &mirror).await?;
+                self.discard(&id, &mirror, &snaps, Duration::ZERO).await?;
             }
             return Ok(Some(Report::settled(Replay::Unknown, "remote image does not exist")));
         };
@@ -311,7 +332,7 @@ impl<R: Host> Link<R> {
         let remote_snaps = original.header.mirror_snaps();
         match &local {
             Some((id, mirror, _)) if is_primary && resync::is_requested(&self.local, id).await? => {
-                return self.resync(id, mirror, &remote_snaps).await;
+                return self.resync(id, mirror, &snaps, &remote_snaps).await;
             }
             None if !is_primary => return Ok(Some(not_primary)),
             _ => {}
@@ -375,8 +396,8 @@ impl<R: Host> Link<R> {
             }
         };
 
-        match with(&self.local, &id, Access::Replayer, transfer).await {
-            Ok(false) => self.discard(&id, &original.mirror).await?,
+        match with(&self.local, &id, replayer(&snaps), transfer).await {
+            Ok(false) => self.discard(&id, &original.mirror, &snaps, Duration::ZERO).await?,
             Ok(true) => {}
             // A promotion has begun, or a snapshot went while it was read.
             Err(Error { errno: Errno::EROFS | Errno::EAGAIN, .. }) => {

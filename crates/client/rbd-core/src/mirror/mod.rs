@@ -22,4 +22,4 @@ pub use image::Info;
 pub use link::{Link, Report};
 pub use types::rbd::mirror::*;
 
-pub(crate) use history::is_being_promoted;
+pub(crate) use history::is_promoted_since;

@@ -132,6 +132,9 @@ impl<R: Host> Transfer<'_, R> {
 
     /// Stores the progress. EAGAIN if what was read since the last time may have been going away.
     async fn save(&self, progress: &Progress, source: &Image<R>) -> Result<(), Errno> {
+        // The objects of a deleted pool look as if they had not changed.
+        source.check_data_pool()?;
+
         let now = Header::load(self.remote, self.remote_id, true).await?;
         let to = source.snap();
         let is_intact = [progress.from, to.0].iter().all(|snap| self.is_intact(&now, SnapId(*snap)));

@@ -14,6 +14,7 @@ use rados_core::{Host, Pool};
 use std::time::Duration;
 use types::Errno;
 use types::rbd::mirror::Mirror;
+use types::rbd::{TrashImage, protection};
 
 pub(super) const RESYNC_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The key of the metadata with the global id of the replacement that an image in the trash waits for.
@@ -56,6 +57,23 @@ pub(super) async fn discard<R: Host>(
     Ok(pool::remove_image(pool, id, mirror).await?)
 }
 
+/// Whether an interrupted [`discard`] must be finished. One that has not taken the image's name yet is taken
+/// back, since the image may have been promoted since.
+pub(super) async fn settle_move<R: Host>(pool: &Pool<R>, id: &str) -> Result<bool, Errno> {
+    match own_entry(pool, id).await? {
+        Some(entry) => Ok(!directory::cancel_move(pool, id, &entry).await?),
+        None => Ok(false),
+    }
+}
+
+/// An image's entry in the trash, if a mirror daemon has made it.
+async fn own_entry<R: Host>(pool: &Pool<R>, id: &str) -> Result<Option<TrashImage>, Errno> {
+    match directory::trash_entry(pool, id).await {
+        Err(Errno::ENOENT) => Ok(None),
+        entry => Ok(Some(entry?).filter(|entry| entry.source == TRASHED_BY_MIRRORING)),
+    }
+}
+
 /// Whether the pool has a whole state of a mirrored image.
 async fn has_whole_copy<R: Host>(pool: &Pool<R>, global_id: &str) -> Result<bool, Errno> {
     let Some((id, _)) = pool::find(pool, global_id).await? else { return Ok(false) };
@@ -81,13 +99,40 @@ async fn awaits_replacement<R: Host>(pool: &Pool<R>, id: &str) -> Result<bool, E
     Ok(false)
 }
 
-async fn remove_if_due<R: Host>(pool: &Pool<R>, id: &str, is_expired: bool) -> Result<(), Errno> {
+/// Removes the snapshots of a discarded image. EBUSY while it has users or clones: it stays whole then.
+async fn strip<R: Host>(image: &Image<R>) -> Result<(), Errno> {
+    for (id, snap) in &image.header().snaps {
+        if snap.info.child_count == 0 && snap.protection == protection::UNPROTECTED {
+            continue;
+        }
+
+        image.detach_former_clones(*id, image.children(*id).await?).await?;
+        if !image.children(*id).await?.is_empty() {
+            return Err(Errno::EBUSY);
+        }
+    }
+    if image.is_open_elsewhere().await? {
+        return Err(Errno::EBUSY);
+    }
+
+    // This fails if a restore has begun, and refuses a later one.
+    match directory::begin_removal(image.pool(), image.id()).await {
+        Err(Errno::ENOENT | Errno::ESTALE) => Err(Errno::EBUSY),
+        Err(e) => Err(e),
+        Ok(()) => image.remove_user_snaps(|_| true).await,
+    }
+}
+
+async fn remove_if_due<R: Host>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
+    // The removals before this one may have taken hours, so the listing is out of date.
+    let Some(entry) = own_entry(pool, id).await? else { return Ok(()) };
+    let is_expired = entry.deferment_end_time <= pool.rados.now();
     if pool::image(pool, id).await?.is_some() || awaits_replacement(pool, id).await? || !is_expired {
         return Ok(());
     }
 
-    let strip = async |image: &Image<R>| Ok(image.remove_user_snaps(|_| true).await?);
-    let removed = match with(pool, id, Access::Operator, strip).await.map_err(Errno::from) {
+    let stripped = with(pool, id, Access::Operator, async |image| Ok(strip(image).await?)).await;
+    let removed = match stripped.map_err(Errno::from) {
         Ok(()) | Err(Errno::ENOENT) => directory::trash_remove(pool, id, true, |_, _| ()).await,
         failed => failed,
     };
@@ -96,11 +141,10 @@ async fn remove_if_due<R: Host>(pool: &Pool<R>, id: &str, is_expired: bool) -> R
 
 /// Removes the discarded copies whose time has come. One that fails does not hold up the others.
 pub(super) async fn empty<R: Host>(pool: &Pool<R>) -> Result<(), Errno> {
-    let now = pool.rados.now();
     let mut result = Ok(());
     for (id, entry) in directory::trash(pool).await? {
         if entry.source == TRASHED_BY_MIRRORING {
-            result = result.and(remove_if_due(pool, &id, entry.deferment_end_time <= now).await);
+            result = result.and(remove_if_due(pool, &id).await);
         }
     }
 

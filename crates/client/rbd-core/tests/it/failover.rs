@@ -7,10 +7,12 @@ use crate::fake_cluster::FakeCluster;
 use crate::mirror::Sites;
 use rados_core::{Op, Pool};
 use rbd_core::header::input;
-use rbd_core::mirror::{ImageMode, Link, Replay, Report};
-use rbd_core::{Create, Image, Open, directory, metadata, names};
+use rbd_core::mirror::{ImageMode, Link, Replay, Report, pool};
+use rbd_core::sync::within;
+use rbd_core::{Create, Header, Image, Open, directory, metadata, names};
 use rng::Rng;
 use std::collections::BTreeSet;
+use std::task::Poll;
 use types::Errno;
 use types::rbd::feature;
 
@@ -36,9 +38,12 @@ enum Promotion {
 impl Sites {
     /// The image `i`, primary at `A`, with a copy at `B`.
     fn mirrored(seed: u64) -> Sites {
+        Sites::mirrored_as(seed, &Create { order: 14, ..Create::default() })
+    }
+
+    fn mirrored_as(seed: u64, how: &Create) -> Sites {
         let mut sites = Sites::new(seed);
-        let how = Create { order: 14, ..Create::default() };
-        sites.on(A, async |pool| directory::create(&pool, "i", BLOCKS * BLOCK, &how).await.unwrap());
+        sites.on(A, async |pool| directory::create(&pool, "i", BLOCKS * BLOCK, how).await.unwrap());
         sites.image(A, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
         sites.settle(B);
         sites.settle(A);
@@ -104,6 +109,35 @@ impl Sites {
         has_split_brain(&self.replay(at, FOREVER).unwrap())
     }
 
+    fn link_of_b(&self) -> Link<FakeCluster> {
+        self.on(B, async |local| Link::open(local, self.0[A].pool(), "1").await.unwrap())
+    }
+
+    fn global_id(&self, at: usize) -> String {
+        self.on(at, async |pool| pool::images(&pool).await.unwrap().pop_first().unwrap().1)
+    }
+
+    /// After so many steps of the daemon of `B`, `A` stops answering, and `operator` acts. False if the
+    /// daemon has ended before.
+    fn while_daemon_waits(&self, steps: usize, operator: impl FnOnce()) -> bool {
+        let link = self.link_of_b();
+        let global_id = self.global_id(B);
+        let mut daemon = std::pin::pin!(link.replay(&global_id, &|_, _| ()));
+
+        if self.on(B, async |_| within(polls(steps), &mut daemon).await).is_some()
+            || self.0[B].run(within(polls(300), &mut daemon)).is_some()
+        {
+            return false;
+        }
+
+        operator();
+
+        // No notify reaches the daemon here, so its lease must end.
+        self.0[B].advance(60);
+        let _ = self.on(B, async |_| daemon.await);
+        true
+    }
+
     /// Both sites have the write 0. `A` has 1 besides, and is demoted. `B` has 2, and is primary.
     fn split(seed: u64) -> Sites {
         let mut sites = Sites::mirrored(seed);
@@ -132,6 +166,11 @@ impl Sites {
         sites.demote(B);
         sites
     }
+}
+
+fn polls(count: usize) -> impl Future<Output = ()> {
+    let mut left = 0..count;
+    std::future::poll_fn(move |_| left.next().map_or(Poll::Ready(()), |_| Poll::Pending))
 }
 
 fn has_split_brain(reports: &[Report]) -> bool {
@@ -452,4 +491,154 @@ fn released_mirror_snapshots_make_room_under_a_limit() {
         sites.settle(B);
     }
     assert_eq!(sites.image(A, "i", async |image| image.header().mirror_snaps().len()), 2);
+}
+
+#[test]
+fn a_late_answer_that_the_original_is_gone_leaves_a_promoted_image_alone() {
+    for steps in (0..).step_by(testkit::stride(3)) {
+        let mut sites = Sites::mirrored(1);
+        let id = sites.id(B).unwrap();
+        sites.image(A, "i", async |image| image.mirror_disable(false).await.unwrap());
+
+        let fail_over = || {
+            sites.try_promote(B, Promotion::Forced).unwrap();
+            sites.write(B, 1);
+        };
+        if !sites.while_daemon_waits(steps, fail_over) {
+            return assert!(steps > 0);
+        }
+
+        sites.replay(B, FOREVER);
+        assert_eq!(sites.writes_in(B, &id), Some(Writes::from([1])), "after {steps} steps");
+    }
+}
+
+#[test]
+fn a_late_transfer_leaves_an_image_alone_that_was_primary_meanwhile() {
+    let how = Create { order: 14, features: feature::LAYERING, ..Create::default() };
+    for steps in (0..).step_by(testkit::stride(7)) {
+        let mut sites = Sites::mirrored_as(1, &how);
+        sites.write(A, 0);
+        sites.snapshot(A);
+
+        let mut own = Writes::new();
+        let there_and_back = || {
+            sites.try_promote(B, Promotion::Forced).unwrap();
+            sites.write(B, 1);
+            sites.image(B, "i", async |image| image.snap_create("own").await.unwrap());
+            own = sites.content(B);
+            sites.demote(B);
+        };
+        if !sites.while_daemon_waits(steps, there_and_back) {
+            return assert!(steps > 0);
+        }
+
+        assert_eq!(sites.content(B), own, "after {steps} steps");
+        assert!(sites.image(B, "i", async |image| image.header().user_snap("own").is_ok()));
+        assert!(sites.sees_split_brain(B), "after {steps} steps");
+    }
+}
+
+#[test]
+fn a_promotion_outlasts_a_move_to_the_trash_that_had_only_begun() {
+    for lifetime in 0.. {
+        let mut sites = Sites::mirrored(1);
+        sites.image(A, "i", async |image| image.mirror_disable(false).await.unwrap());
+        sites.replay(B, lifetime);
+        let Some(id) = sites.id(B) else { return assert!(lifetime > 1) };
+
+        sites.try_promote(B, Promotion::Forced).unwrap();
+        sites.write(B, 1);
+        sites.settle(B);
+        assert_eq!(sites.writes_in(B, &id), Some(Writes::from([1])), "death after {lifetime}");
+        assert!(sites.trash(B).is_empty(), "death after {lifetime}");
+    }
+}
+
+/// The copy at `B` has the snapshot `s`, and its original is no longer mirrored.
+fn abandoned_copy() -> Sites {
+    let mut sites = Sites::mirrored(1);
+    sites.image(A, "i", async |image| image.snap_create("s").await.unwrap());
+    sites.snapshot(A);
+    sites.settle(B);
+    sites.image(A, "i", async |image| image.mirror_disable(false).await.unwrap());
+    sites
+}
+
+#[test]
+fn an_image_that_is_restored_while_the_trash_is_emptied_keeps_its_snapshots() {
+    for steps in (0..).step_by(testkit::stride(3)) {
+        let sites = abandoned_copy();
+        let id = sites.id(B).unwrap();
+        let link = sites.link_of_b();
+        let global_id = sites.global_id(B);
+        sites.on(B, async |_| link.replay(&global_id, &|_, _| ()).await.unwrap());
+
+        let mut emptying = std::pin::pin!(link.empty_trash());
+        assert_eq!(sites.on(B, async |_| within(polls(steps), &mut emptying).await), None);
+        if sites.on(B, async |pool| directory::trash_restore(&pool, &id, "").await) == Err(Errno::EBUSY) {
+            return assert!(steps > 0);
+        }
+
+        let emptied = sites.on(B, async |_| emptying.await);
+        let has_snapshot = sites.image(B, "i", async |image| image.header().user_snap("s").is_ok());
+        assert!(has_snapshot, "after {steps} steps: {emptied:?}");
+    }
+}
+
+#[test]
+fn a_discarded_copy_stays_whole_while_it_has_a_clone() {
+    let mut sites = abandoned_copy();
+    let id = sites.id(B).unwrap();
+    sites
+        .image(B, "i", async |image| image.clone_to("s", image.pool(), "c", &image.like(), 2).await.unwrap());
+    sites.settle(B);
+
+    let header = sites.on(B, async |pool| Header::load(&pool, &id, true).await.unwrap());
+    assert!(header.user_snap("s").is_ok());
+
+    sites.image(B, "c", async |clone| clone.flatten(|_, _| ()).await.unwrap());
+    sites.settle(B);
+    assert!(sites.trash(B).is_empty());
+}
+
+#[test]
+fn a_limit_of_snapshots_prevents_no_failover() {
+    for how in [Promotion::Forced, Promotion::AskingPeer] {
+        let mut sites = Sites::mirrored(1);
+        sites.image(A, "i", async |image| image.set_snap_limit(Some(2)).await.unwrap());
+        sites.write(A, 0);
+        sites.snapshot(A);
+        sites.settle(B);
+
+        if how == Promotion::AskingPeer {
+            sites.demote(A);
+            sites.settle(B);
+        }
+        assert_eq!(sites.try_promote(B, how), Ok(()), "{how:?}");
+        assert_eq!(sites.content(B), Writes::from([0]));
+    }
+}
+
+#[test]
+fn a_transfer_that_loses_the_data_pool_of_its_original_is_not_completed() {
+    const SIZE: u64 = 1 << 20;
+    let mut sites = Sites::new(1);
+    let how = Create { order: 12, data_pool: Some(sites.0[A].other_pool().id), ..Create::default() };
+    sites.on(A, async |pool| directory::create(&pool, "i", SIZE, &how).await.unwrap());
+    sites.image(A, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
+    sites.settle(B);
+
+    sites.write(A, 0);
+    sites.write(A, SIZE / BLOCK - 1);
+    sites.snapshot(A);
+
+    let link = sites.link_of_b();
+    let global_id = sites.global_id(B);
+    let replayed =
+        sites.on(B, async |_| link.replay(&global_id, &|_, _| sites.0[A].delete_other_pool()).await);
+
+    sites.try_promote(B, Promotion::Forced).unwrap();
+    assert_eq!(sites.content(B), Writes::new(), "the copy has one of the two writes");
+    assert!(replayed.is_err());
 }

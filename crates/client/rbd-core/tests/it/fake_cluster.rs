@@ -32,6 +32,7 @@ pub struct Cluster {
     pub writes: u32,
     /// No space is left even for changes of the trash.
     pub refuses_trash: bool,
+    pub has_other_pool: bool,
 }
 
 /// A client's requests that bring an object its parent's bytes.
@@ -70,6 +71,7 @@ impl FakeCluster {
             removed_snaps: Vec::new(),
             writes: 0,
             refuses_trash: false,
+            has_other_pool: true,
         };
         FakeCluster::client(Rc::new(RefCell::new(cluster)), seed)
     }
@@ -140,6 +142,10 @@ impl FakeCluster {
     /// From now on, changes of the trash get ENOSPC.
     pub fn refuse_trash(&self) {
         self.0.cluster.borrow_mut().refuses_trash = true;
+    }
+
+    pub fn delete_other_pool(&self) {
+        self.0.cluster.borrow_mut().has_other_pool = false;
     }
 
     /// Moves this client's clock forward.
@@ -267,6 +273,10 @@ impl Cluster {
             return Answer::default();
         }
 
+        if request.object.locator.pool == OTHER_POOL && !self.has_other_pool {
+            return Answer { result: types::Errno::ENOENT.negated(), ..Answer::default() };
+        }
+
         let name = std::str::from_utf8(&request.object.name).expect("names of images are text");
         let name = &if request.object.locator.pool == OTHER_POOL {
             format!("other/{name}")
@@ -323,8 +333,11 @@ impl Rados for FakeCluster {
     }
 
     fn map(&self) -> Arc<OsdMap> {
-        let pools = [PoolId(1), OTHER_POOL].map(|id| (id, Arc::default()));
-        Arc::new(OsdMap { pools: Arc::new(pools.into()), ..OsdMap::default() })
+        let mut pools = BTreeMap::from([(PoolId(1), Arc::default())]);
+        if self.0.cluster.borrow().has_other_pool {
+            pools.insert(OTHER_POOL, Arc::default());
+        }
+        Arc::new(OsdMap { pools: Arc::new(pools), ..OsdMap::default() })
     }
 
     async fn await_map(&self, _: Option<Epoch>) {}
