@@ -53,7 +53,7 @@ fn briefly_blocklisted(map: &OsdMap, hosts: Option<&BTreeSet<IpAddr>>) -> BTreeS
     clients
 }
 
-/// Fails while another client has an image open.
+/// Fails while another client that may write has an image open.
 pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     let Some(id) = id(pool, name).await.at(name)? else { return Ok(()) };
     let watchers = match pool.watchers(names::header(&id)).await {
@@ -61,8 +61,15 @@ pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fai
         watchers => watchers.at(name)?,
     };
 
+    // A mirror daemon keeps a primary image open for good, and only reads it.
+    let daemons = match pool.watchers(names::MIRRORING).await {
+        Err(Errno::ENOENT | Errno::EPERM) => Vec::new(),
+        daemons => daemons.at(name)?,
+    };
+
     let own = EntityName::client(pool.rados.global_id());
-    match watchers.into_iter().find(|watcher| watcher.name != own) {
+    let is_harmless = |client| client == own || daemons.iter().any(|daemon| daemon.name == client);
+    match watchers.into_iter().find(|watcher| !is_harmless(watcher.name)) {
         Some(watcher) => Err(Fail::later(format!("{} still has {name} open", entry_name(&watcher.addr)))),
         None => Ok(()),
     }
