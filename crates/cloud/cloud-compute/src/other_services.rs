@@ -546,6 +546,11 @@ pub fn is_shared(state: &State, volume: &str) -> bool {
     state.volume.volumes.get(volume).is_some_and(|v| v.multiattach)
 }
 
+/// A guest that the cloud does not know may have this volume open.
+pub fn doubt_volume(state: &mut State, id: &str) {
+    volume::doubt_volume(&mut state.volume, id);
+}
+
 /// True for a volume of a project that the caller does not see.
 pub fn is_foreign(ctx: &Ctx<'_>, state: &State, volume: &str) -> bool {
     state.volume.volumes.get(volume).is_some_and(|v| !ctx.caller().sees(&v.project))

@@ -94,7 +94,7 @@ pub struct Copied {
 pub fn is_copied(state: &State, id: &str) -> Result<bool, String> {
     match state.image.images.get(id) {
         Some(image) if image.status == Status::Saving => Ok(false),
-        Some(image) if image.status != Status::Deleted => Ok(true),
+        Some(image) if !matches!(image.status, Status::Queued | Status::Deleted) => Ok(true),
         image => Err(image.and_then(|i| i.why.clone()).unwrap_or_else(|| format!("Image {id} is gone."))),
     }
 }

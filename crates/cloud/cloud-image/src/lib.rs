@@ -44,6 +44,7 @@ pub use data::takes_bytes;
 pub use disk::{Copied, begin_copy, disk, is_copied, packing};
 pub use limits::check_room;
 pub use temporary::housekeeping;
+pub use work::break_off_work;
 
 use cloud_state::Service;
 use http_core::Form;

@@ -132,6 +132,32 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     state.image.images.put(image);
 }
 
+/// Ends the copies and downloads that a restored or recovered cloud finds in its records. Their files may be
+/// whole by now, and their sources have changed. So each file stays, under an image that is `queued` again.
+pub fn break_off_work(state: &mut State, now: Timestamp) {
+    let busy = state.image.images.by(ImagesBy::Busy).filter(|image| image.status != Status::Deleted);
+    for mut image in busy.map(Owned::for_cloud).collect::<Vec<_>>() {
+        let why = format!(
+            "The cloud's database was restored or recovered while image {} was being made. If that work had \
+             ended, the RBD image of this name has its file.",
+            image.id
+        );
+
+        match &image.writer {
+            Some(Writer::Copy { volume }) => {
+                volume_status::copied(&mut state.volume, now, volume, Some(&why))
+            }
+            Some(Writer::Disk { .. } | Writer::Download { .. }) => {}
+            // Nothing replaces an upload's file, or a snapshot that is there.
+            Some(Writer::Client { .. } | Writer::Snapshots { .. }) | None => continue,
+        }
+
+        fail_import(&mut image, why.clone(), now);
+        image.why = Some(why);
+        state.image.images.put(image);
+    }
+}
+
 fn fail_import(image: &mut Image, why: String, now: Timestamp) {
     image.status = Status::Queued;
     image.writer = None;

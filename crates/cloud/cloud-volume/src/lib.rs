@@ -100,7 +100,7 @@ pub use servers::{
     readiness, reserve, set_device,
 };
 pub use swaps::begin_swap;
-pub use unchecked::doubt_free_volumes;
+pub use unchecked::{doubt_free_volumes, doubt_volume};
 pub use volume_types::begin;
 pub use volumes::VolumeSpec;
 pub use writers::check_settled;

@@ -3,7 +3,7 @@
 
 use cloud_state::compute::DiskJob;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec};
-use cloud_state::volume::{Status, Tables, UncheckedVolume};
+use cloud_state::volume::{AttachmentsBy, Status, Tables, UncheckedVolume, Volume};
 use http_core::Fault;
 
 /// Stands before a volume's id in the key of its job.
@@ -11,9 +11,21 @@ const JOB_PREFIX: &str = "unchecked/";
 
 /// The records have gone back in time.
 pub fn doubt_free_volumes(all: &mut Tables) {
-    let free = all.volumes.iter().filter(|v| v.status == Status::Available && !v.multiattach);
-    for volume in free.map(|v| v.id.clone()).collect::<Vec<_>>() {
-        all.unchecked.put(UncheckedVolume { volume });
+    // One that was busy may have been attached after its work.
+    let is_free = |v: &&Volume| {
+        v.status == Status::Available || all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_none()
+    };
+
+    let free: Vec<String> = all.volumes.iter().filter(is_free).map(|v| v.id.clone()).collect();
+    for id in free {
+        doubt_volume(all, &id);
+    }
+}
+
+/// Nobody gets this volume before it is closed, unless it is for several servers.
+pub fn doubt_volume(all: &mut Tables, id: &str) {
+    if all.volumes.get(id).is_some_and(|v| !v.multiattach) {
+        all.unchecked.put(UncheckedVolume { volume: id.to_owned() });
     }
 }
 

@@ -204,6 +204,11 @@ impl Agent {
                         (server.backoff, server.device_backoffs) = (None, BTreeMap::new());
                     }
 
+                    // A restored cloud gives its revisions out again, with other disks in them.
+                    if s.revision < server.desired.revision {
+                        server.known.defined = 0;
+                    }
+
                     // The cloud may want a removal confirmed again: for a fence, or it has not listened.
                     // A restored cloud holds a guest back until it hears where that runs.
                     server.last_report.take_if(|_| s.revision == u64::MAX || s.awaits_turn);
@@ -370,7 +375,8 @@ impl Agent {
                 // (The command changes the definition, too.)
                 server.known.defined = 0;
                 match result {
-                    Ok(_) => {
+                    Ok(outcome) => {
+                        let then = if outcome == Outcome::HasDevice(false) { Plugged::Out } else { then };
                         server.device_backoffs.remove(&device);
                         server.known.devices.insert(device, then);
                     }

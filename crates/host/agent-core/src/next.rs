@@ -116,13 +116,22 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
         is_due.then(|| Next::Device(d.id.clone(), Plugged::Out, empty_drive()))
     };
 
+    // Another guest may have the disk open, so the cloud only hears whether this one has it.
+    let find = |d: &Disk| {
+        let is_due = !skip(&d.id) && !k.devices.contains_key(&d.id);
+        let command = || VirtCommand::FindDevice(uuid, Box::new(Device::Disk(disk(storage, d))));
+        is_due.then(|| Next::Device(d.id.clone(), Plugged::In, command()))
+    };
+
     let disks = s.disks.iter().filter_map(|d| match d.source.as_ref() {
         _ if d.options.is_empty && !d.leaves => eject(d),
         Some(source) if !d.leaves && !source.is_ready() => None,
+        _ if s.awaits_turn && !d.leaves => find(d),
         _ => plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))),
     });
     let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(s, p))));
-    let grown = s.disks.iter().filter(|d| !d.leaves && !skip(&d.id)).filter_map(|d| {
+    let is_withheld = |d: &Disk| s.awaits_turn && k.devices.get(&d.id) == Some(&Plugged::Out);
+    let grown = s.disks.iter().filter(|d| !d.leaves && !skip(&d.id) && !is_withheld(d)).filter_map(|d| {
         let bytes = d.bytes.filter(|bytes| k.devices.get(&d.id) != Some(&Plugged::Grown(*bytes)))?;
         Some(Next::Device(
             d.id.clone(),

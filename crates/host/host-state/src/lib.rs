@@ -145,8 +145,8 @@ pub struct Server {
     /// The last [`UefiReport::variables`]. From format level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uefi_variables: Option<source::Credential>,
-    /// The guest is not started yet, because others come first, or because it may run elsewhere. From format
-    /// level 5 on.
+    /// The guest is not started yet, because others come first, or because its disks may be open elsewhere.
+    /// One that runs gets no further disk. From format level 5 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub awaits_turn: bool,
 }

@@ -72,6 +72,8 @@ pub enum VirtCommand {
     Remove(Uuid),
     /// The device is plugged in: now if the domain runs, and whenever it starts.
     Attach(Uuid, Box<Device>),
+    /// Says whether the running guest has the device: [`Outcome::HasDevice`].
+    FindDevice(Uuid, Box<Device>),
     /// The device is not plugged in. A guest that runs must let go of it, which takes seconds or forever: it
     /// is asked again and again, then the command ends with [`Fault::Kept`].
     Detach(Uuid, DeviceName),
@@ -151,6 +153,8 @@ pub enum SecretKind {
 pub enum Outcome {
     /// It is true.
     Done,
+    /// Answer to [`VirtCommand::FindDevice`].
+    HasDevice(bool),
     /// Answer to [`VirtCommand::Copy`].
     Copy(CopyState),
     /// Answer to [`VirtCommand::Console`].
@@ -356,6 +360,7 @@ impl VirtCommand {
             | VirtCommand::Reset(uuid)
             | VirtCommand::Remove(uuid)
             | VirtCommand::Attach(uuid, _)
+            | VirtCommand::FindDevice(uuid, _)
             | VirtCommand::Detach(uuid, _)
             | VirtCommand::Grow(uuid, ..)
             | VirtCommand::Enlarge(uuid, _)

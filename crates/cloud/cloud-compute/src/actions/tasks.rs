@@ -6,7 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
-use crate::guests::{guest, start_order};
+use crate::guests::{guest, start_order, unchecked};
 use crate::hosts::agents;
 use crate::migration::migrations;
 use crate::servers::{formats, history};
@@ -316,6 +316,7 @@ fn finish(state: &mut State, mut server: Server, now: Timestamp) {
 /// Nothing of the server is left but its record. Volumes, ports and quota become free in the same change.
 fn bury(state: &mut State, mut s: Server, now: Timestamp) {
     snapshot_disks::delete_all(state, now, &s);
+    unchecked::doubt_volumes(state, &s.id, &s.disks);
     other_services::release(state, now, &s);
     other_services::delete_shelved_image(state, now, &s);
     (s.ended, s.vm_state, s.power) = (Some(now), VmState::Deleted, Power::Gone);

@@ -2,15 +2,17 @@
 //! on the machine that had their host's name before.
 //!
 //! RBD's lock does not stop two writers. So such a server starts only after its own host has reported its
-//! guest, or the storage has shown that nobody has its disks open.
+//! guest, or the storage has shown that nobody has its disks open. A guest that runs gets a volume that it
+//! lacks only when nobody has that volume open.
 
 use crate::actions::tasks;
-use cloud_state::State;
-use cloud_state::compute::{DiskJob, Server, ServersBy, Tables, UncheckedServer};
+use crate::other_services;
+use cloud_state::compute::{Disk, DiskJob, Plug, Server, ServersBy, Tables, UncheckedServer};
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
 use cloud_state::table::Row;
-use host_state::Power;
+use cloud_state::{Owned, State};
+use host_state::{ObservedServer, Power};
 
 /// Stands before a server's id in the key of its job.
 const JOB_PREFIX: &str = "unchecked-server/";
@@ -33,8 +35,25 @@ fn doubt(state: &mut State, ids: Vec<String>) {
     }
 
     for server in ids {
+        let disks = state.compute.servers.get(&server).into_iter().flat_map(|server| &server.disks);
+        let leaving: Vec<Disk> = disks.filter(|disk| is_leaving(disk)).cloned().collect();
+
         touch_hosts(&mut state.compute, &server);
-        state.compute.unchecked.put(UncheckedServer { server });
+        state.compute.unchecked.put(UncheckedServer { server: server.clone(), missing_volumes: Vec::new() });
+        doubt_volumes(state, &server, &leaving);
+    }
+}
+
+fn is_leaving(disk: &Disk) -> bool {
+    matches!(disk.plug, Plug::Leaving(_))
+}
+
+/// These disks leave a server. If it is unchecked, their volumes need a check of their own.
+pub fn doubt_volumes(state: &mut State, id: &str, disks: &[Disk]) {
+    if is_unchecked(&state.compute, id) {
+        for volume in disks.iter().filter_map(Disk::volume) {
+            other_services::doubt_volume(state, volume);
+        }
     }
 }
 
@@ -50,23 +69,47 @@ pub fn is_unchecked(all: &Tables, id: &str) -> bool {
 }
 
 /// No unknown guest has the server's disks.
-pub fn clear(all: &mut Tables, id: &str) {
+fn clear(all: &mut Tables, id: &str) {
     if is_unchecked(all, id) {
         all.unchecked.remove(id);
         touch_hosts(all, id);
     }
 }
 
+/// A server's own host vouches for the disks that its running guest has.
+pub fn handle_report(all: &mut Tables, server: &Server, report: &ObservedServer) {
+    if !is_unchecked(all, &server.id) || !matches!(report.power, Power::Running | Power::Paused) {
+        return;
+    }
+
+    let missing = server.volumes().filter(|volume| !report.devices.iter().any(|device| device == volume));
+    let row =
+        UncheckedServer { server: server.id.clone(), missing_volumes: missing.map(str::to_owned).collect() };
+
+    if row.missing_volumes.is_empty() {
+        clear(all, &server.id);
+    } else if all.unchecked.get(&server.id) != Some(&row) {
+        all.unchecked.put(row);
+    }
+}
+
 /// It fails, and is repeated, while a client has a disk open. A guest that should be on its own host is left
 /// to that host's report.
 fn job(state: &State, id: &str) -> Option<JobSpec> {
-    state.compute.unchecked.get(id)?;
-    let server = state.compute.servers.get(id)?;
+    let missing = &state.compute.unchecked.get(id)?.missing_volumes;
+    let mut server = state.compute.servers.get(id)?.for_cloud();
+
     if matches!(server.power, Power::Running | Power::Paused) && server.host.is_some() {
-        return None;
+        if missing.is_empty() {
+            return None;
+        }
+
+        let is_missing = |disk: &Disk| missing.iter().any(|volume| disk.volume() == Some(volume));
+        server.disks.retain(|disk| is_missing(disk) && !is_leaving(disk));
+        server.rescue = None;
     }
 
-    let images = tasks::unshared_disks(state, server);
+    let images = tasks::unshared_disks(state, &server);
     Some(JobSpec::Disks(DiskJob::AwaitClosed { images, is_reported: false }))
 }
 
@@ -81,7 +124,10 @@ pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
         }
         JobUpdate::Only(specs) => {
             let servers = changes.of::<Server>().filter(|id| is_unchecked(&state.compute, id));
-            for id in changes.of::<UncheckedServer>().chain(servers) {
+
+            // A job that has ended may have been out of date: a volume has moved.
+            let ended = changes.ended_jobs.iter().filter_map(|key| key.strip_prefix(JOB_PREFIX));
+            for id in changes.of::<UncheckedServer>().chain(servers).chain(ended) {
                 specs.insert(key(id), job(state, id));
             }
         }

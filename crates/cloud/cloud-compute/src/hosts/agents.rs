@@ -305,10 +305,7 @@ fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &
         start_order::handle_running(&mut state.compute, &server, now);
     }
 
-    if matches!(report.power, Power::Running | Power::Paused) {
-        unchecked::clear(&mut state.compute, &server.id);
-    }
-
+    unchecked::handle_report(&mut state.compute, &server, report);
     devices(state, now, &mut server, report);
     server.power = report.power;
     server.started = server.started.max(report.started);

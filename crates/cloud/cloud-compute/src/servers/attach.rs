@@ -3,6 +3,7 @@
 use super::history;
 use crate::actions::action_steps::check;
 use crate::common::{check_lock, find};
+use crate::guests::unchecked;
 use crate::input::{self, Body};
 use crate::other_services::{self, VolumeRequest, VolumeSource};
 use crate::{hardware, policy as rule};
@@ -221,6 +222,7 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     s.desired.number += 1;
     s.disks[at].plug = Plug::Leaving(s.desired.number);
     other_services::leaves(state, Timestamp::from(ctx.now), &s.disks[at]);
+    unchecked::doubt_volumes(state, &s.id, &s.disks[at..=at]);
 
     if s.host.is_none() {
         other_services::detached(state, Timestamp::from(ctx.now), &s.disks[at]);

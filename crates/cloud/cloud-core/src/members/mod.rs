@@ -140,6 +140,7 @@ pub fn reincarnate(
     cloud_compute::doubt_all_servers(&mut state);
     cloud_compute::break_off_work(&mut state, now.into());
     cloud_volume::break_off_work(&mut state, now.into());
+    cloud_image::break_off_work(&mut state, now.into());
 
     let mut batch = Batch::default();
     state.stage(&vault, &mut batch);

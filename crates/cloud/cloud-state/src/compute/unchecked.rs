@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct UncheckedServer {
     pub server: String,
+    /// The volumes that its running guest lacked in its host's last report.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_volumes: Vec<String>,
 }
 
 impl Row for UncheckedServer {

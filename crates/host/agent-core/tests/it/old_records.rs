@@ -11,7 +11,7 @@ use cloud_state::compute::Step;
 use cloud_state::vault::Vault;
 use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Prepare, Undo};
 use cloud_state::volume::{ServerSnapshotStatus, Task};
-use http_core::Method::{Get, Post, Put};
+use http_core::Method::{Delete, Get, Post, Put};
 use libvirt_core::State::Running;
 use replica::{Batch, Stored};
 use serde_json::{Value, json};
@@ -245,4 +245,167 @@ fn a_host_gets_the_state_of_a_restored_cloud_that_has_counted_as_many_changes() 
 
         assert_eq!(w.hosts[0].desired.servers[0].guest.name, "restored", "after {changes} changes");
     }
+}
+
+fn attachments(server: &str) -> String {
+    format!("/compute/v2.1/servers/{server}/os-volume_attachments")
+}
+
+fn attach(w: &mut World, server: &str, volume: &str) -> u16 {
+    w.api_request(Post, &attachments(server), json!({"volumeAttachment": {"volumeId": volume}})).status
+}
+
+fn detach(w: &mut World, server: &str, volume: &str) {
+    w.ok(Delete, &format!("{}/{volume}", attachments(server)), Value::Null);
+}
+
+/// The servers whose guests have a volume open.
+fn writers(w: &World, volume: &str) -> Vec<String> {
+    let guests = w.hosts.iter().flat_map(|host| host.fake.writers());
+    let writers = guests.filter(|guest| guest.disks.iter().any(|image| image.contains(volume)));
+    writers.map(|guest| guest.uuid.to_string()).collect()
+}
+
+/// Two servers, and a volume that the first has.
+fn two_servers_and_a_volume() -> (World, [String; 3]) {
+    let (mut w, network) = site(1, 1);
+    let first = boot(&mut w, &network, "small");
+    let second = boot(&mut w, &network, "small");
+    let (volume, path) = create_volume(&mut w);
+
+    assert_eq!(attach(&mut w, &first, &volume), 200);
+    until_status(&mut w, &path, "volume", "in-use");
+    (w, [first, second, volume])
+}
+
+/// Gives a volume that is being detached to a server.
+fn pass_on(w: &mut World, volume: &str, server: &str) {
+    until(w, |w| attach(w, server, volume) == 200);
+    until(w, |w| writers(w, volume) == [server]);
+    w.run(25);
+    w.opened_outside.insert(format!("volumes/volume-{volume}"));
+}
+
+#[test]
+fn a_running_guest_gets_its_volume_back_only_when_no_other_has_it() {
+    let (mut w, [first, second, volume]) = two_servers_and_a_volume();
+    let keys = backup(&mut w);
+    detach(&mut w, &first, &volume);
+    pass_on(&mut w, &volume, &second);
+
+    restore(&mut w, keys);
+    assert_eq!(writers(&w, &volume), [second.as_str()]);
+
+    begin(&mut w, &second, json!({"reboot": {"type": "HARD"}}));
+    settle(&mut w, &second, "ACTIVE");
+    w.opened_outside.clear();
+    until(&mut w, |w| writers(w, &volume) == [first.as_str()]);
+}
+
+#[test]
+fn a_guest_does_not_start_with_the_former_clouds_definition_of_the_same_revision() {
+    let (mut w, [first, second, volume]) = two_servers_and_a_volume();
+    let keys = backup(&mut w);
+    detach(&mut w, &first, &volume);
+    pass_on(&mut w, &volume, &second);
+    begin(&mut w, &second, json!({"reboot": {"type": "HARD"}}));
+    settle(&mut w, &second, "ACTIVE");
+
+    restore(&mut w, keys);
+    for (action, status) in [("os-stop", "SHUTOFF"), ("os-start", "ACTIVE")] {
+        begin(&mut w, &second, json!({action: null}));
+        settle(&mut w, &second, status);
+    }
+    assert!(!writers(&w, &volume).contains(&second));
+}
+
+#[test]
+fn a_new_agent_vouches_for_the_volumes_that_its_guests_have() {
+    let (mut w, [first, _, volume]) = two_servers_and_a_volume();
+    w.opened_outside.extend([format!("volumes/volume-{volume}"), format!("vms/{first}_disk")]);
+
+    let keys = backup(&mut w);
+    let keys = reincarnated(&w, keys);
+    w.replace_cloud(keys);
+    w.kill_agent(0);
+    w.revive(0);
+    w.run(100);
+
+    assert!(w.state().unwrap().compute.unchecked.is_empty());
+    assert_eq!(writers(&w, &volume), [first]);
+}
+
+#[test]
+fn a_volume_that_leaves_its_server_of_the_backup_is_not_free_while_another_guest_has_it() {
+    for case in ["detached before", "detached afterwards", "server deleted"] {
+        let (mut w, [first, second, volume]) = two_servers_and_a_volume();
+        let mut keys = backup(&mut w);
+        detach(&mut w, &first, &volume);
+        if case == "detached before" {
+            keys = backup(&mut w);
+        }
+        pass_on(&mut w, &volume, &second);
+
+        restore(&mut w, keys);
+        if case == "detached afterwards" {
+            detach(&mut w, &first, &volume);
+        } else if case == "server deleted" {
+            w.ok(Delete, &format!("/compute/v2.1/servers/{first}"), Value::Null);
+        }
+
+        let path = format!("{}/volumes/{volume}", volume_root(&mut w));
+        until_status(&mut w, &path, "volume", "available");
+        assert_eq!(attach(&mut w, &second, &volume), 409, "{case}");
+    }
+}
+
+#[test]
+fn a_volume_that_was_being_made_is_not_free_while_a_guest_has_it() {
+    let (mut w, network) = site(1, 1);
+    let server = boot(&mut w, &network, "small");
+    let volumes = format!("{}/volumes", volume_root(&mut w));
+    let volume = id_of(&w.ok(Post, &volumes, json!({"volume": {"size": 1}})));
+    let keys = backup(&mut w);
+
+    w.opened_outside.insert(format!("volumes/volume-{volume}"));
+    restore(&mut w, keys);
+    assert_eq!(attach(&mut w, &server, &volume), 409);
+}
+
+fn image_status(w: &mut World, image: &str) -> Value {
+    w.ok(Get, &format!("/image/v2/images/{image}"), Value::Null)["status"].take()
+}
+
+#[test]
+fn a_servers_image_is_not_made_again_and_pushes_no_older_one_out() {
+    let (mut w, network) = site(1, 1);
+    let id = boot(&mut w, &network, "small");
+    let metadata = json!({"image_type": "backup", "backup_type": "daily"});
+    let older = begin(&mut w, &id, json!({"createImage": {"name": "i", "metadata": metadata}}));
+    settle(&mut w, &id, "ACTIVE");
+
+    let action = json!({"createBackup": {"name": "b", "backup_type": "daily", "rotation": 0}});
+    let image = begin(&mut w, &id, action);
+    let keys = backup(&mut w);
+    restore(&mut w, keys);
+
+    assert_eq!(image_status(&mut w, older["image_id"].as_str().unwrap()), "active");
+    assert_eq!(image_status(&mut w, image["image_id"].as_str().unwrap()), "queued");
+    settle(&mut w, &id, "ACTIVE");
+}
+
+#[test]
+fn a_volumes_image_is_not_made_again() {
+    let (mut w, _) = site(1, 1);
+    let (_, path) = create_volume(&mut w);
+    let upload =
+        w.ok(Post, &format!("{path}/action"), json!({"os-volume_upload_image": {"image_name": "i"}}));
+    let image = upload["os-volume_upload_image"]["image_id"].as_str().unwrap();
+
+    let keys = backup(&mut w);
+    restore(&mut w, keys);
+
+    assert_eq!(image_status(&mut w, image), "queued");
+    until_status(&mut w, &path, "volume", "available");
+    assert_eq!(w.state().unwrap().faults(), [""; 0]);
 }

@@ -59,6 +59,15 @@ pub(super) async fn attach(ctx: &JobContext, uuid: Uuid, device: &Device) -> Res
     Ok(())
 }
 
+pub(super) async fn is_attached(ctx: &JobContext, uuid: Uuid, device: &Device) -> Result<bool, Fault> {
+    let domain = find(ctx, uuid).await?;
+    let observed = read_domain(ctx, &domain, 0).await?;
+    let is_listed = observed.device(&device.name()).is_some_and(|there| there.source == device.source());
+
+    // Of a domain that does not run, libvirt shows the definition.
+    Ok(is_listed && state(ctx, &domain).await?.is_active())
+}
+
 pub(super) async fn detach(
     ctx: &JobContext,
     uuid: Uuid,

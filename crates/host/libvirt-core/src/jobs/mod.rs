@@ -300,6 +300,9 @@ fn steps(command: VirtCommand, ctx: JobContext, timeouts: JobTimeouts) -> Steps 
             VirtCommand::Reset(uuid) => power::reset(&ctx, uuid).await?,
             VirtCommand::Remove(uuid) => power::remove(&ctx, uuid).await?,
             VirtCommand::Attach(uuid, device) => devices::attach(&ctx, uuid, &device).await?,
+            VirtCommand::FindDevice(uuid, device) => {
+                return devices::is_attached(&ctx, uuid, &device).await.map(Outcome::HasDevice);
+            }
             VirtCommand::Detach(uuid, name) => devices::detach(&ctx, uuid, &name, &timeouts).await?,
             VirtCommand::Grow(uuid, disk, bytes) => devices::grow(&ctx, uuid, disk, bytes).await?,
             VirtCommand::Enlarge(uuid, size) => devices::enlarge(&ctx, uuid, size).await?,
