@@ -212,6 +212,14 @@ class Site(Side):
 
         wait_for("the cloud's work to end", busy, [])
 
+    def await_checked_guests(self) -> None:
+        """A restored cloud holds each guest back until its disks are known to be closed."""
+
+        def held_back() -> list[str]:
+            return [server["id"] for server in self.as_agent("GET", "state")["servers"] if server.get("awaits_turn")]
+
+        wait_for("the check of the guests", held_back, [])
+
     def end(self) -> None:
         for server in self.servers():
             self.request("admin", "compute", "DELETE", f"/servers/{server['id']}")

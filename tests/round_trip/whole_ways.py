@@ -105,6 +105,7 @@ def into_an_empty_cluster(_: Site, seed: int) -> list[str]:
             result = Result.of_document(ended, json.loads(ended.stdout)["restore"])
             lost.move_to(cluster)
             site.log_in_again()
+            site.await_checked_guests()
             site.settle()
 
             wrong = judge_status(result) + lost.judge_storage(result)
