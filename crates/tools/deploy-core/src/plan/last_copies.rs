@@ -21,11 +21,28 @@ fn has_cloud_node(host: &Host) -> bool {
     host.state(&Daemon::Cloud).is_some()
 }
 
+/// It has daemons, and the package that runs them.
+fn is_in_service(host: &Host) -> bool {
+    host.package != Package::Missing && !host.daemons.is_empty()
+}
+
 impl<'w> Planner<'w> {
-    /// A host that keeps the cluster in service: it has daemons, and the package that runs them.
+    /// A host that keeps the cluster in service.
     fn host_in_service(&self) -> Option<&'w str> {
-        let is_in_service = |host: &Host| host.package != Package::Missing && !host.daemons.is_empty();
         self.world.members().find(|(_, host)| is_in_service(host)).map(|(name, _)| name)
+    }
+
+    /// Why the cluster may still be in service, unless `--yes-i-really-mean-it` makes that irrelevant.
+    fn sign_of_life(&self) -> Option<String> {
+        if self.world.may_wipe_last_copies {
+            return None;
+        }
+        if let Some(name) = self.host_in_service() {
+            return Some(format!("{name} is still in service"));
+        }
+
+        let (name, _) = self.world.hosts.iter().find(|(_, answer)| answer.is_err())?;
+        Some(format!("{name} does not answer, and may still be in service"))
     }
 
     /// True if the cluster was made, and a monitor's host does not tell whether it still runs.
@@ -65,16 +82,19 @@ impl<'w> Planner<'w> {
                 format!("{} may hold an OSD, and no monitor can tell whether it is needed", path_info.path);
             return Err(Failure::last_copy(why, "bring the monitors back").on(host));
         }
+
+        // The folder does not know this host's cluster, so none of its monitors was asked.
+        if is_in_service(self.world.host(host)?) && path_info.has_osd_marks && path_info.owners.is_empty() {
+            let why = format!("{} holds an OSD, and its host serves a cluster", path_info.path);
+            return Err(Failure::last_copy(why, "run this in that cluster's working folder").on(host));
+        }
         Ok(())
     }
 
     /// `names` are all hosts of the command.
     pub(super) fn guard_purge(&mut self, names: &[&str]) -> Result<(), Failure> {
         let world = self.world;
-        let in_service = self.host_in_service().map(|name| format!("{name} is still in service"));
-        let silent = world.hosts.iter().find(|(_, answer)| answer.is_err());
-        let silent = silent.map(|(name, _)| format!("{name} does not answer, and may still be in service"));
-        let Some(live) = in_service.or(silent).filter(|_| !world.may_wipe_last_copies) else { return Ok(()) };
+        let Some(live) = self.sign_of_life() else { return Ok(()) };
 
         let (going, staying): (Vec<_>, Vec<_>) = world.members().partition(|(name, _)| names.contains(name));
 
@@ -110,15 +130,12 @@ impl<'w> Planner<'w> {
 
     /// `gatherkeys` gets the keys back from any monitor. Without one, `mon rebuild` needs the folder's.
     pub(super) fn guard_keys(&self) -> Result<(), Failure> {
-        let is_last = self.files.contains(files::ADMIN)
-            && !self.world.may_wipe_last_copies
-            && !self.world.members().any(|(_, host)| has_monitor(host));
+        let is_last =
+            self.files.contains(files::ADMIN) && !self.world.members().any(|(_, host)| has_monitor(host));
 
-        match self.host_in_service() {
+        match self.sign_of_life() {
             Some(live) if is_last => {
-                let why = format!(
-                    "no monitor with a copy of the keys can be found, and {live} is still in service"
-                );
+                let why = format!("no monitor with a copy of the keys can be found, and {live}");
                 Err(Failure::last_copy(why, "bring the monitors back"))
             }
             _ => Ok(()),

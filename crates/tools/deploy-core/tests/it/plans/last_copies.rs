@@ -60,6 +60,18 @@ fn without_a_quorum_an_osds_disk_is_wiped_only_if_the_cluster_is_gone() {
 }
 
 #[test]
+fn outside_the_working_folder_a_host_in_service_keeps_an_osds_disk() {
+    let outside = |world| World { conf: None, files: Default::default(), ..world };
+    has_in_order(&zap(&outside(with_stray("b"))), &["refused", "working folder", FLAG]);
+    assert_eq!(zap(&meant(outside(with_stray("b")))), WIPES);
+    assert_eq!(zap(&outside(purged(with_stray("b"), &["a"]))), WIPES);
+
+    let mut other_data = outside(with_stray("b"));
+    host(&mut other_data, "a").paths[1].has_osd_marks = false;
+    assert_eq!(zap(&other_data), WIPES);
+}
+
+#[test]
 fn the_last_store_of_a_cluster_in_service_needs_the_flag() {
     let purge = |world: &World, names: &[&str]| plan(world, |p| p.purge_data(names));
     let all = ["a", "b", "c"];
@@ -105,10 +117,19 @@ fn the_keys_stay_while_osds_outlive_their_monitors() {
     world.hosts.values_mut().flatten().for_each(|host| _ = host.daemons.remove(0));
     has_in_order(&forget(&world), &["refused", FLAG]);
     assert!(forget(&meant(world.clone())).contains("Delete"));
+    assert!(forget(&purged(world, &["a", "b", "c"])).contains("Delete"));
+}
 
-    // The hosts of a script's test cluster may be gone for good.
-    world.hosts.values_mut().for_each(|host| *host = Err(Failure::new("no route", "")));
+#[test]
+fn the_keys_stay_while_only_silent_hosts_may_have_a_copy() {
+    let forget = |world: &World| plan(world, |p| p.forget_keys());
+    let mut world = running();
+    world.hosts.insert("a".into(), Err(Failure::new("no route", "")));
     assert!(forget(&world).contains("Delete"));
+
+    world.hosts.values_mut().for_each(|host| *host = Err(Failure::new("no route", "")));
+    has_in_order(&forget(&world), &["refused", "a does not answer", FLAG]);
+    assert!(forget(&meant(world)).contains("Delete"));
 }
 
 #[test]
