@@ -157,14 +157,15 @@ fn plan_and_execute(
 
     if args.dry_run {
         print_plan(&plan)?;
-        return Ok(vec![]);
+        return Ok(plan.failures);
     }
 
     if !plan.losses.is_empty() && !args.yes {
         confirm(plan_request.needs_yes)?;
     }
 
-    let failures = execute(&plan, &mut fleet, &folder, report)?;
+    let mut failures = execute(&plan, &mut fleet, &folder, report)?;
+    failures.extend_from_slice(&plan.failures);
     folder.write_env()?;
     if failures.is_empty()
         && plan.runs_cloud()

@@ -44,6 +44,8 @@ pub struct Plan {
     pub losses: Vec<String>,
     /// Later stages run although a host has failed.
     pub survives_failures: bool,
+    /// What the plan has to leave undone. The command takes its stages, and then fails with these.
+    pub failures: Vec<Failure>,
 }
 
 /// Builds a [`Plan`]. After an error the plan is worth nothing.

@@ -12,6 +12,9 @@ impl Planner<'_> {
         for (name, answer) in &world.hosts {
             if let Err(failure) = answer {
                 self.warn(name, format!("it is left as it is: {}", failure.why));
+
+                let why = format!("it cannot be shut down: {}", failure.why);
+                self.plan.failures.push(Failure::new(why, "if it still runs, power it off").on(name));
             }
         }
 

@@ -2,7 +2,7 @@
 
 use super::{has_in_order, host, plan, running};
 use deploy_core::facts::State;
-use deploy_core::{Daemon, Failure};
+use deploy_core::{Daemon, Failure, Planner, World};
 
 #[test]
 fn guests_stop_after_the_cloud_and_before_the_storage_also_without_a_quorum() {
@@ -22,4 +22,18 @@ fn guests_stop_after_the_cloud_and_before_the_storage_also_without_a_quorum() {
         "it is left as it is: no route",
     ];
     has_in_order(&text, &steps);
+}
+
+#[test]
+fn a_host_that_is_left_running_makes_the_shutdown_fail() {
+    let failed_hosts = |world: &World| {
+        let mut planner = Planner::new(world);
+        planner.shut_down(45).unwrap();
+        Vec::from_iter(planner.finish().failures.into_iter().filter_map(|failure| failure.host))
+    };
+    let mut world = running();
+    assert!(failed_hosts(&world).is_empty());
+
+    world.hosts.insert("c".into(), Err(Failure::new("no route", "")));
+    assert_eq!(failed_hosts(&world), ["c"]);
 }
