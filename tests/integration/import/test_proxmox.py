@@ -57,5 +57,13 @@ def test_a_port_gets_the_rules_of_its_firewall(own_cluster):
     }
 
     assert all(row["new"] == 0 for row in json.loads(loligo(command))["records"])
+
+    surplus = f"--network vmbr9={network} --storage sdd=ceph --storage ceph=ceph"
+    notes = [finding["message"] for finding in json.loads(loligo(f"{command} {surplus}"))["findings"]]
+    assert [note for note in notes if "no effect" in note] == [
+        f"--network vmbr9={network} has no effect: nothing of this VM is on vmbr9.",
+        "--storage sdd=ceph has no effect: nothing of this VM is on sdd.",
+    ]
+
     Path("101.fw").write_text(FIREWALL.replace("GROUP admins", ""))
     assert f"security-group wiki-net0 ({group})" in loligo(command)

@@ -291,6 +291,13 @@ def test_what_the_cloud_would_refuse_is_found_before_the_copy(project, vm, tmp_p
     project.refuses("openstack role add", vmx)
 
 
+def test_a_network_for_a_port_group_that_no_card_has_is_named(project, vm, tmp_path):
+    vmx = vm.as_esxi(tmp_path / "vm")
+    findings = project.run(vmx, "--network", "Lab=office", "--dry-run")["findings"]
+    notes = [finding["message"] for finding in findings if "--network" in finding["message"]]
+    assert notes == ["--network Lab=office has no effect: nothing of this VM is on Lab."]
+
+
 def test_cards_that_collide_with_each_other_are_refused(project, vm, tmp_path):
     vmx = vm.as_esxi(tmp_path / "vm")
     edit(vmx, PORT_GROUPS[1], PORT_GROUPS[0])

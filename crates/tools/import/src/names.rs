@@ -22,6 +22,18 @@ pub fn check_pairs(flag: &str, pairs: &[(String, String)]) -> anyhow::Result<()>
     Ok(())
 }
 
+/// A note for each pair whose first name the VM does not use. It is no refusal, since a script gives all its
+/// VMs the same pairs.
+pub fn unmatched_pairs(flag: &str, pairs: &[(String, String)], used: &[&str]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (from, to) in pairs {
+        if !used.contains(&from.as_str()) {
+            notes.push(format!("{flag} {from}={to} has no effect: nothing of this VM is on {from}."));
+        }
+    }
+    notes
+}
+
 /// The id of what has this name or id.
 pub async fn find<R: Resource>(target: &Target, name_or_id: &str) -> anyhow::Result<IdOf<R>> {
     let plural = R::COLLECTION.many;

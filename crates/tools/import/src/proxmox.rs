@@ -1,6 +1,6 @@
 //! `loligo import proxmox`: finds a guest's images, networks and project in this cloud.
 
-use crate::names::{check_pairs, find, mapped, pair};
+use crate::names::{check_pairs, find, mapped, pair, unmatched_pairs};
 use crate::target::Target;
 use anyhow::{Context, bail, ensure};
 use cloud_api::identity::Project;
@@ -114,7 +114,10 @@ pub async fn import(target: &Target, args: Args) -> anyhow::Result<()> {
         resources.disks.push(resolve_disk(target, disk, backend).await?);
     }
 
-    let mut notes = Vec::new();
+    let bridges = Vec::from_iter(guest.cards.iter().map(|card| card.bridge.as_str()));
+    let mut notes = unmatched_pairs("--network", &args.network, &bridges);
+    notes.extend(unmatched_pairs("--storage", &args.storage, &guest.storages()));
+
     for card in &guest.cards {
         resources.cards.push(resolve_card(target, &args, card, &mut notes).await?);
     }

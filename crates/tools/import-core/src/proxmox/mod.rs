@@ -177,6 +177,12 @@ impl Guest {
         Ok(found)
     }
 
+    /// The storages of its disks, also of the unused ones.
+    pub fn storages(&self) -> Vec<&str> {
+        let of_unused = self.unused.iter().map(|(storage, _)| storage.as_str());
+        self.disks.iter().map(|disk| disk.storage.as_str()).chain(of_unused).collect()
+    }
+
     /// Gives each card with `firewall=1` its rules.
     pub fn apply(&mut self, firewall: &Firewall) -> Result<(), String> {
         for card in self.cards.iter_mut().filter(|card| card.has_firewall) {

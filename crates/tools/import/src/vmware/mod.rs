@@ -21,7 +21,7 @@ mod volumes;
 
 pub use args::Args;
 
-use crate::names::{check_pairs, find};
+use crate::names::{check_pairs, find, unmatched_pairs};
 use crate::target::Target;
 use anyhow::{Context, anyhow, ensure};
 use args::Drivers;
@@ -101,8 +101,11 @@ impl Import<'_> {
         let guest = &self.vm.guest;
         let server = json!({"name": guest.name});
 
+        let port_groups = Vec::from_iter(guest.cards.iter().map(|card| card.port_group.as_str()));
+        let of_flags = unmatched_pairs("--network", &self.args.network, &port_groups);
+
         let of_cards = guest.cards.iter().flat_map(|card| card.notes(self.args.unfiltered));
-        let notes = guest.notes.iter().chain(&hardware.notes).cloned().chain(of_cards);
+        let notes = guest.notes.iter().chain(&hardware.notes).cloned().chain(of_cards).chain(of_flags);
         let notes = notes.map(|note| Finding::new(false, "server", &server, note));
         let refusals = refusals.iter().map(|why| Finding::new(true, "server", &server, why));
         self.admin.report.findings(notes.chain(refusals).collect())
