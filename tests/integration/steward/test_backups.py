@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import re
+import signal
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,7 +13,8 @@ import pytest
 from harness.backups import Store
 from harness.built import LOLIGO
 from harness.cluster import loligo, loligo_refuses
-from harness.process import arguments, run, run_bytes
+from harness.process import arguments, is_running, run, run_bytes
+from harness.wait import wait_until
 
 MIB = 1 << 20
 # Two chunks have data. The first does not compress, so its pack is the largest, and the second's is the next.
@@ -255,3 +257,44 @@ def test_an_unchanged_chunk_is_stored_again_if_its_pack_is_lost_or_cut_short(sto
     store.packs()[-1].unlink()
     for _ in range(2):
         refuses(f"cannot be restored .*{last[:8]}", "prune")
+
+
+# Its child stands for QEMU.
+HANGING_GUESTFISH = """#!/bin/sh
+sleep 600 &
+echo $$ $! >pids.new
+mv pids.new pids
+wait
+"""
+
+
+@pytest.fixture
+def hanging_list(first, background, tmp_path):
+    """A `backup files list` whose libguestfs hangs at its start."""
+    Path("tmp").mkdir()
+    Path("guestfish").write_text(HANGING_GUESTFISH)
+    Path("guestfish").chmod(0o755)
+
+    env = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "TMPDIR": tmp_path / "tmp"}
+    command = background.start("list", LOLIGO, *arguments("backup --store here files list", first), env=env)
+    wait_until("guestfish to run", Path("pids").exists)
+    yield command
+    command.terminate()
+    command.wait()
+
+
+@pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])
+def test_a_signal_leaves_nothing_of_a_hanging_libguestfs(hanging_list, stop):
+    hanging_list.send_signal(stop)
+    code = hanging_list.wait()
+
+    guestfish, qemu = map(int, Path("pids").read_text().split())
+    assert not is_running(guestfish)
+    wait_until("QEMU to end", lambda: not is_running(qemu))
+    assert os.listdir("tmp") == []
+    assert os.listdir("store/locks") == []
+    assert code == 1
+
+
+def test_a_hanging_libguestfs_is_reported(hanging_list, background):
+    wait_until("the advice", lambda: "force_tcg" in background.log("list"))

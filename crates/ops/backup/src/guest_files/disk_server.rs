@@ -30,6 +30,8 @@ pub struct DiskServer {
     pub sockets: Vec<PathBuf>,
     /// Why the store has last failed a read.
     pub failure: watch::Receiver<String>,
+    /// Each appliance holds a receiver until its processes and its folder are gone.
+    pub appliances: watch::Sender<()>,
     stop: oneshot::Sender<()>,
     task: JoinHandle<anyhow::Result<()>>,
     _folder: TempDir,
@@ -95,7 +97,8 @@ impl DiskServer {
             task.await??;
             bail!("the backup's disks are not served");
         };
-        Ok((DiskServer { sockets, failure, stop, task, _folder: folder }, names))
+        let appliances = watch::Sender::new(());
+        Ok((DiskServer { sockets, failure, appliances, stop, task, _folder: folder }, names))
     }
 
     /// Waits until the present clients have left. A disk greets its next client only then.
@@ -111,8 +114,9 @@ impl DiskServer {
         self.task.is_finished()
     }
 
-    /// Waits until it has ended.
+    /// Waits until it and its appliances have ended. Drop those first.
     pub async fn close(self) -> anyhow::Result<()> {
+        self.appliances.closed().await;
         drop(self.stop);
         self.task.await?
     }

@@ -3,6 +3,7 @@
 //! Each command is followed by an `echo` of a random marker, which the guest cannot know. So output of any
 //! bytes has a sure end. A command has failed if it has written to stderr.
 
+use super::disk_server::DiskServer;
 use super::refusal::Refusal;
 use anyhow::{Context, anyhow, bail, ensure};
 use bytes::{Bytes, BytesMut};
@@ -11,13 +12,13 @@ use std::fs::{File, Permissions};
 use std::io::{ErrorKind, Read, Seek};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 /// guestfish cuts a line of 8,192 bytes, and would run its rest as another command.
 const LINE_BYTES_MAX: usize = 8000;
@@ -29,6 +30,10 @@ const PIECE_BYTES: usize = 64 << 10;
 const OVERLAY_BYTES_MAX: u64 = 4 << 30;
 /// It outlasts a store's outage, and the first build of the appliance.
 const SILENCE_MAX: Duration = Duration::from_secs(900);
+/// An emulated appliance starts in about 20 seconds.
+const SILENCE_REPORTED: Duration = Duration::from_secs(30);
+const SILENCE_ADVICE: &str = "if KVM is broken here, as inside some virtual machines, set \
+                              LIBGUESTFS_BACKEND_SETTINGS=force_tcg; `libguestfs-test-tool` shows more";
 const TIME_TO_QUIT: Duration = Duration::from_secs(5);
 /// QEMU's system call filter, as libvirt sets it for guests.
 const SANDBOX: &str = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
@@ -60,15 +65,15 @@ fn command_line(command: &str, arguments: &[&[u8]]) -> Result<Vec<u8>, Refusal> 
     Ok(line)
 }
 
-/// The process group of guestfish and QEMU, and the folder with their overlays.
-struct Process(Option<(Child, TempDir)>);
+/// The process group of guestfish and QEMU, the folder with their overlays, and a receiver of
+/// [`DiskServer::appliances`].
+struct Process(Option<(Child, TempDir, watch::Receiver<()>)>);
 
-impl Process {
+impl Drop for Process {
     /// guestfish quits and cleans up when its pipes are closed, unless the appliance hangs.
-    fn end(&mut self) -> impl FnOnce() + Send + use<> {
-        let running = self.0.take();
-        move || {
-            let Some((mut child, _folder)) = running else { return };
+    fn drop(&mut self) {
+        let Some((mut child, folder, running)) = self.0.take() else { return };
+        std::thread::spawn(move || {
             let deadline = Instant::now() + TIME_TO_QUIT;
             while matches!(child.try_wait(), Ok(None)) {
                 if Instant::now() > deadline {
@@ -76,15 +81,10 @@ impl Process {
                 }
                 std::thread::sleep(Duration::from_millis(20));
             }
-        }
-    }
-}
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        if self.0.is_some() {
-            std::thread::spawn(self.end());
-        }
+            drop(folder);
+            drop(running);
+        });
     }
 }
 
@@ -99,13 +99,13 @@ pub struct Guestfish {
     /// From a command until its marker.
     is_busy: bool,
     store_failure: watch::Receiver<String>,
-    process: Process,
+    _process: Process,
     /// The file system at the appliance's root.
     pub mounted: Option<String>,
 }
 
 impl Guestfish {
-    fn spawn(mut store_failure: watch::Receiver<String>) -> anyhow::Result<Guestfish> {
+    fn spawn(server: &DiskServer) -> anyhow::Result<Guestfish> {
         let folder = private_folder()?;
         let errors =
             File::options().read(true).append(true).create(true).open(folder.path().join("errors"))?;
@@ -126,10 +126,11 @@ impl Guestfish {
         })?;
 
         let pipes = child.stdin.take().zip(child.stdout.take());
-        let process = Process(Some((child, folder)));
+        let process = Process(Some((child, folder, server.appliances.subscribe())));
         let (input, output) = pipes.context("guestfish has no pipes")?;
 
         // An earlier appliance has met the earlier failures.
+        let mut store_failure = server.failure.clone();
         store_failure.mark_unchanged();
         Ok(Guestfish {
             input: pipe::Sender::from_owned_fd(input.into())?,
@@ -139,17 +140,17 @@ impl Guestfish {
             held_back: BytesMut::new(),
             is_busy: false,
             store_failure,
-            process,
+            _process: process,
             mounted: None,
         })
     }
 
-    /// Starts an appliance with the disks of these NBD sockets. It is unusable once `store_failure` changes.
-    pub async fn launch(sockets: &[PathBuf], store_failure: watch::Receiver<String>) -> anyhow::Result<Self> {
-        let mut guestfish = Guestfish::spawn(store_failure)?;
+    /// Starts an appliance with these disks. It is unusable once the store has failed a read.
+    pub async fn launch(disks: &DiskServer) -> anyhow::Result<Self> {
+        let mut guestfish = Guestfish::spawn(disks)?;
         guestfish.call("set-autosync", &[b"false"]).await?;
         guestfish.call("config", &[b"-sandbox", SANDBOX.as_bytes()]).await?;
-        for socket in sockets {
+        for socket in &disks.sockets {
             let server = format!("server:'unix:{}'", socket.display());
             let arguments = ["", "readonly:true", "format:raw", "protocol:nbd", server.as_str()];
             guestfish.call("add-drive", &arguments.map(str::as_bytes)).await?;
@@ -196,6 +197,18 @@ impl Guestfish {
         Ok(Some(text.trim().replace(char::is_control, " ")))
     }
 
+    /// Adds output to `held_back`, and returns its length.
+    async fn read(&mut self) -> anyhow::Result<usize> {
+        self.held_back.reserve(PIECE_BYTES);
+        if let Ok(read) = timeout(SILENCE_REPORTED, self.output.read_buf(&mut self.held_back)).await {
+            return Ok(read?);
+        }
+
+        crate::waiting::warn(&format!("still waiting for libguestfs: {SILENCE_ADVICE}"));
+        let read = timeout(SILENCE_MAX - SILENCE_REPORTED, self.output.read_buf(&mut self.held_back)).await;
+        Ok(read.context("libguestfs does not answer")??)
+    }
+
     /// `None` at the end of the command's output, whether it has succeeded or not.
     async fn next_output(&mut self) -> anyhow::Result<Option<Bytes>> {
         loop {
@@ -214,9 +227,7 @@ impl Guestfish {
                 return Ok(None);
             }
 
-            self.held_back.reserve(PIECE_BYTES);
-            let read = tokio::time::timeout(SILENCE_MAX, self.output.read_buf(&mut self.held_back)).await;
-            if read.context("libguestfs does not answer")?? == 0 {
+            if self.read().await? == 0 {
                 bail!("guestfish has ended: {}", self.take_errors()?.unwrap_or_default());
             }
         }
@@ -262,13 +273,6 @@ impl Guestfish {
         let output = self.try_call(command, arguments).await?.ok();
         Ok(output.map(|bytes| String::from_utf8_lossy(&bytes).trim_end_matches('\n').to_owned()))
     }
-
-    /// Waits until it has ended.
-    pub async fn close(self) {
-        let Guestfish { input, output, mut process, .. } = self;
-        drop((input, output));
-        drop(tokio::task::spawn_blocking(process.end()).await);
-    }
 }
 
 #[cfg(test)]
@@ -291,7 +295,7 @@ mod tests {
             held_back: BytesMut::new(),
             is_busy: false,
             store_failure,
-            process: Process(None),
+            _process: Process(None),
             mounted: None,
         };
 

@@ -22,12 +22,13 @@ pub use file_systems::FileSystem;
 pub use refusal::Refusal;
 
 use crate::{Backup, Repository};
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use disk_server::DiskServer;
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use guestfish::Guestfish;
 use std::ffi::{OsStr, OsString};
+use std::future::pending;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::rc::Rc;
@@ -117,15 +118,25 @@ impl GuestFiles {
         backup: &Backup,
         only: Option<Vec<String>>,
     ) -> LocalBoxFuture<'static, anyhow::Result<Self>> {
+        GuestFiles::open_until(repository, backup, only, pending().boxed_local())
+    }
+
+    /// The same, but it gives up when `stop` ends. It then waits until the appliance has ended.
+    pub fn open_until<'a>(
+        repository: Repository,
+        backup: &Backup,
+        only: Option<Vec<String>>,
+        mut stop: LocalBoxFuture<'a, ()>,
+    ) -> LocalBoxFuture<'a, anyhow::Result<Self>> {
         let backup = backup.clone();
         async move {
-            let (server, disks) = DiskServer::start(repository, backup, only).await?;
+            let (server, disks) = unless(&mut stop, DiskServer::start(repository, backup, only)).await?;
             let launch = async {
-                let mut guestfish = Guestfish::launch(&server.sockets, server.failure.clone()).await?;
+                let mut guestfish = Guestfish::launch(&server).await?;
                 let file_systems = file_systems::find(&mut guestfish, &disks).await?;
                 anyhow::Ok((guestfish, file_systems))
             };
-            let (guestfish, file_systems) = match launch.await {
+            let (guestfish, file_systems) = match unless(stop, launch).await {
                 Ok(launched) => launched,
                 Err(error) => {
                     // A command that ended now would leave its lock behind.
@@ -262,11 +273,7 @@ impl GuestFiles {
     pub fn close(self) -> LocalBoxFuture<'static, anyhow::Result<()>> {
         async move {
             let Some(Shared { appliance, server, .. }) = Rc::into_inner(self.0) else { return Ok(()) };
-            let guestfish = appliance.lock().await.take();
-            if let Some(guestfish) = guestfish {
-                guestfish.close().await;
-            }
-
+            *appliance.lock().await = None;
             server.close().await
         }
         .boxed_local()
@@ -287,7 +294,7 @@ impl GuestFiles {
         // The former appliance reads on until it has ended, and its failures are not the new one's.
         *appliance = None;
         server.await_idle().await?;
-        *appliance = Some(Guestfish::launch(&server.sockets, server.failure.clone()).await?);
+        *appliance = Some(Guestfish::launch(server).await?);
         Ok(appliance)
     }
 
@@ -335,6 +342,17 @@ struct Found {
     /// It has no symbolic links.
     path: Vec<u8>,
     entry: Entry,
+}
+
+/// Drops `work`, and fails, if `stop` ends first.
+pub async fn unless<T>(
+    stop: impl Future<Output = ()>,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    tokio::select! {
+        result = work => result,
+        () = stop => Err(anyhow!("interrupted")),
+    }
 }
 
 fn running(appliance: &mut Appliance) -> &mut Guestfish {

@@ -2,10 +2,10 @@
 
 use super::table;
 use anyhow::{Context, bail, ensure};
-use backup::guest_files::{Download, Entry, EntryKind, FileSystem, GuestFiles};
+use backup::guest_files::{Download, Entry, EntryKind, FileSystem, GuestFiles, unless};
 use backup::{Backup, Progress, Repository, size};
 use cmdline::Output;
-use futures_util::TryStreamExt;
+use futures_util::{FutureExt, TryStreamExt};
 use jiff::Timestamp;
 use runtime::say;
 use serde::Serialize;
@@ -13,6 +13,7 @@ use std::ffi::OsStr;
 use std::io::{IsTerminal, Write, stderr, stdout};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use tokio::signal::unix::{SignalKind, signal};
 
 const MIB: u64 = 1 << 20;
 
@@ -260,8 +261,18 @@ impl Command {
             }
         }
 
+        // A signal must leave neither a partial file nor the appliance.
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut stop = async || {
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+            }
+        };
+
         say::Progress::start().step("starting libguestfs");
-        let files = GuestFiles::open(repository, backup).await?;
+        let files = GuestFiles::open_until(repository, backup, None, stop().boxed_local()).await?;
         let work = async {
             match self {
                 Command::List { source, path, format } => {
@@ -273,11 +284,7 @@ impl Command {
             }
         };
 
-        // An interrupt must leave neither a partial file nor the appliance.
-        let result = tokio::select! {
-            result = work => result,
-            _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
-        };
+        let result = unless(stop(), work).await;
         result.and(files.close().await)
     }
 }
