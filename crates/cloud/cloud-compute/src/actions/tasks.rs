@@ -6,6 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
+use crate::guests::open_disks::unshared_disks;
 use crate::guests::{guest, start_order, unchecked};
 use crate::hosts::agents;
 use crate::migration::migrations;
@@ -20,7 +21,6 @@ use cloud_state::feed::Changes;
 use cloud_state::holders::{self, Action};
 use cloud_state::image::Image;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
-use cloud_state::storage::Location;
 use cloud_state::vault::mac;
 use cloud_state::volume::Volume;
 use cloud_state::{Owned, State, Timestamp, uuid_of};
@@ -428,31 +428,6 @@ fn ready(state: &State, s: &Server) -> Result<bool, String> {
         Some(Step::Image(id)) => other_services::is_saved(state, id),
         _ => Ok(true),
     }
-}
-
-/// False for an empty CD drive of the server's own.
-pub fn has_image(s: &Server, d: &Disk) -> bool {
-    d.volume().is_some() || !s.hardware.is_empty(&d.id)
-}
-
-/// All images that a server's guest may have open, each with true if others may have it, too. A gateway, not
-/// the guest, opens one that is attached by iSCSI.
-pub fn images(state: &State, s: &Server) -> Vec<(Location, bool)> {
-    let disks = s.disks.iter().filter(|d| !other_services::is_exported(state, d) && has_image(s, d));
-    let disks = disks.filter_map(|d| {
-        Some((
-            other_services::location(state, d)?,
-            d.volume().is_some_and(|id| other_services::is_shared(state, id)),
-        ))
-    });
-    let rescue = s.rescue.iter().map(|name| state.storage().disks.pool.locate(name));
-    let copies = s.disks.iter().filter_map(|d| other_services::pivot_target(state, d));
-    rescue.chain(copies).map(|image| (image, false)).chain(disks).collect()
-}
-
-/// The images whose clients can only be this server's guests.
-pub fn unshared_disks(state: &State, s: &Server) -> Vec<Location> {
-    images(state, s).into_iter().filter(|(_, is_shared)| !is_shared).map(|(image, _)| image).collect()
 }
 
 /// True while a server's present step would destroy a disk that something still holds.

@@ -5,7 +5,7 @@
 //! guest, or the storage has shown that nobody has its disks open. A guest that runs gets a volume that it
 //! lacks only when nobody has that volume open.
 
-use crate::actions::tasks;
+use super::open_disks;
 use crate::other_services;
 use cloud_state::compute::{Disk, DiskJob, Plug, Server, ServersBy, Tables, UncheckedServer};
 use cloud_state::feed::Changes;
@@ -109,7 +109,7 @@ fn job(state: &State, id: &str) -> Option<JobSpec> {
         server.rescue = None;
     }
 
-    let images = tasks::unshared_disks(state, &server);
+    let images = open_disks::unshared_disks(state, &server);
     Some(JobSpec::Disks(DiskJob::AwaitClosed { images, is_reported: false }))
 }
 

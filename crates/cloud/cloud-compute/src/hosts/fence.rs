@@ -10,6 +10,7 @@
 
 use super::{agents, identity};
 use crate::actions::tasks;
+use crate::guests::open_disks;
 use crate::migration::{evacuate, live_migration};
 use crate::other_services;
 use cloud_state::compute::{
@@ -154,7 +155,7 @@ fn servers<'s>(all: &'s Tables, host: &str) -> impl Iterator<Item = &'s Server> 
 fn raised(state: &mut State, mut fence: Fence, now: Timestamp) {
     let host = fence.host.clone();
     for s in servers(&state.compute, &host) {
-        for fsid in tasks::images(state, s).into_iter().filter_map(|(at, _)| at.pool.account.cluster) {
+        for fsid in open_disks::images(state, s).into_iter().filter_map(|(at, _)| at.pool.account.cluster) {
             fence.clusters.entry(fsid).or_default().waiting.insert(s.id.clone());
         }
     }
@@ -237,7 +238,8 @@ fn probe(state: &State, host: &str, target: FenceTarget) -> HostProbe {
     let runs =
         |s: &Server| s.host.as_deref() == Some(host) && matches!(s.power, Power::Running | Power::Paused);
     let is_held = |s: &Server| all.holds.get(&s.id).is_some_and(|hold| hold.source == host);
-    let images = servers(all, host).filter(|s| runs(s) || is_held(s)).flat_map(|s| tasks::images(state, s));
+    let images =
+        servers(all, host).filter(|s| runs(s) || is_held(s)).flat_map(|s| open_disks::images(state, s));
     let disks = images.map(|(image, _)| image).take(PROBED_DISKS_MAX).collect();
 
     let record = all.hosts.get(host).and_then(|host| record_object(state, host));
@@ -277,7 +279,7 @@ fn disks(state: &State, host: &str, cluster: &ClusterId) -> Vec<Location> {
     let is_held = |s: &Server| state.compute.holds.get(&s.id).is_some_and(|hold| hold.source == host);
     let is_only_on_host = |s: &Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
     let own = servers(&state.compute, host).filter(|s| is_held(s) || is_only_on_host(s));
-    own.flat_map(|s| tasks::unshared_disks(state, s)).filter(|at| at.cluster() == cluster).collect()
+    own.flat_map(|s| open_disks::unshared_disks(state, s)).filter(|at| at.cluster() == cluster).collect()
 }
 
 fn job_key(host: &str, cluster: &ClusterId) -> String {

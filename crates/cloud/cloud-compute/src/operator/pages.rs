@@ -1,6 +1,6 @@
 //! What the operator's web pages need beside stock's API.
 
-use crate::actions::tasks;
+use crate::guests::open_disks;
 use crate::{DrainProgress, other_services};
 use cloud_api::compute::operator::{Drain, DrainedServer};
 use cloud_api::{NoContent, Success};
@@ -38,7 +38,7 @@ pub fn images<'s>(
     let rescue = s.rescue.iter().map(|name| ("rescue", None, state.storage().disks.pool.locate(name)));
     s.disks
         .iter()
-        .filter(|d| tasks::has_image(s, d))
+        .filter(|d| open_disks::has_image(s, d))
         .filter_map(|d| Some((d.target.as_str(), d.volume(), other_services::location(state, d)?)))
         .chain(rescue)
 }

@@ -4,7 +4,7 @@
 //! to be in a response that the steward saves and compares, or is known to end with its record.
 
 use crate::actions::tasks::{self, Steps};
-use crate::guests::guest;
+use crate::guests::{guest, open_disks};
 use crate::snapshots::restores;
 use crate::{common, hardware, policy as rule};
 use backup_api::saved::{self, Card, DriveSource, Machine, Sealed, VolumeSettings};
@@ -73,7 +73,7 @@ fn saved_drive(server: &Server, disk: &Disk) -> saved::Drive {
         is_bootable: bootable,
         tag: tag.clone(),
         delete_on_termination: matches!(source, Source::Volume { dies: true, .. }),
-        medium: server.hardware.media.get(&disk.id).map(|_| match tasks::has_image(server, disk) {
+        medium: server.hardware.media.get(&disk.id).map(|_| match open_disks::has_image(server, disk) {
             true => saved::Medium::Loaded,
             false => saved::Medium::Empty,
         }),
