@@ -6,7 +6,7 @@ use crate::attachments::{
     check_free, check_kept, clear_error, complete, connection, end, is_service, named_server,
 };
 use crate::common::{lost, required};
-use crate::{encryption, exports, policy as rule, writers};
+use crate::{encryption, exports, policy as rule, unchecked, writers};
 use cloud_api::object::Object;
 use cloud_api::volume::actions::{
     Attach, Connect, Connection, ConnectionResponse, Detach, ForceDetach, NoArguments,
@@ -56,6 +56,7 @@ pub fn reserve(ctx: &Ctx<'_>, state: &mut State, v: Volume, _: NoArguments) -> R
         return Err(Fault::bad_request(message).into());
     }
     writers::check_settled(&v)?;
+    unchecked::check_closed(&state.volume, &v.id)?;
 
     save(ctx, state, Volume { status: Status::Attaching, ..v });
     Ok(Accepted::EMPTY)
@@ -136,6 +137,11 @@ pub fn initialize(
 ) -> Result<Success<ConnectionResponse>, Halt> {
     encryption::check_connectable(&v)?;
     writers::check_not_overwritten(state, &v)?;
+
+    // A client may ask without a reservation. Whoever has an attachment may have the image open itself.
+    if attachments(state, &v).is_empty() {
+        unchecked::check_closed(&state.volume, &v.id)?;
+    }
 
     let mut grant = String::new();
     if exports::is_chosen(&state.volume, &v) {
