@@ -14,8 +14,8 @@ use crate::servers::{formats, history};
 use crate::snapshots::{frozen_images, snapshot_disks};
 use crate::{hardware, other_services};
 use cloud_state::compute::{
-    ConsolesBy, DesiredState, Disk, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Plug, Server,
-    ServerFault, ServersBy, Source, Step, Task, TaskState, VmState,
+    ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Plug, Server, ServerFault,
+    ServersBy, Source, Step, Task, TaskState, VmState,
 };
 use cloud_state::feed::Changes;
 use cloud_state::holders::{self, Action};
