@@ -66,14 +66,14 @@ impl Packed {
     pub fn unpack(&self, packed: &[u8]) -> Result<Vec<u8>, Refusal> {
         let mut out = vec![0; self.cluster];
         let length = match self.codec {
-            Codec::Deflate => inflate(packed, &mut out, 0),
-            Codec::Zlib => inflate(packed, &mut out, inflate_flags::TINFL_FLAG_PARSE_ZLIB_HEADER),
+            Codec::Deflate => unpack_deflate(packed, &mut out),
+            Codec::Zlib => unpack_zlib(packed, &mut out),
             Codec::Marked => {
                 // The number of a sector (8 bytes), then the length.
                 let (_, rest) = packed.split_at_checked(8).ok_or(Refusal::Damaged)?;
                 let (length, rest) = rest.split_first_chunk().ok_or(Refusal::Damaged)?;
                 let stream = rest.get(..u32::from_le_bytes(*length) as usize).ok_or(Refusal::Damaged)?;
-                inflate(stream, &mut out, inflate_flags::TINFL_FLAG_PARSE_ZLIB_HEADER)
+                unpack_zlib(stream, &mut out)
             }
             Codec::Zstd => unpack_zstd(packed, &mut out),
         };
@@ -87,10 +87,21 @@ impl Packed {
     }
 }
 
-/// How many bytes a stream of deflate gives, at most as many as there is room for.
-fn inflate(packed: &[u8], out: &mut [u8], flags: u32) -> Option<usize> {
+fn inflate(packed: &[u8], out: &mut [u8], flags: u32) -> (TINFLStatus, usize) {
     let flags = flags | inflate_flags::TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
     let (status, _, length) = decompress(&mut DecompressorOxide::new(), packed, out, 0, flags);
+    (status, length)
+}
+
+/// How many bytes zlib's stream gives. It must end within the room, since only its end has the checksum.
+fn unpack_zlib(packed: &[u8], out: &mut [u8]) -> Option<usize> {
+    let (status, length) = inflate(packed, out, inflate_flags::TINFL_FLAG_PARSE_ZLIB_HEADER);
+    (status == TINFLStatus::Done).then_some(length)
+}
+
+/// How many bytes a stream of deflate gives, at most as many as there is room for.
+fn unpack_deflate(packed: &[u8], out: &mut [u8]) -> Option<usize> {
+    let (status, length) = inflate(packed, out, 0);
     // qcow2 knows the length of its streams by sectors only, so bytes behind the end are no fault.
     matches!(status, TINFLStatus::Done | TINFLStatus::HasMoreOutput).then_some(length)
 }
@@ -166,6 +177,31 @@ mod tests {
         assert_eq!(packed(Codec::Deflate, 4096, 4096).unpack(&bomb).unwrap().capacity(), 4096);
         let bomb = zstd(&zeroes[..1 << 20], CompressionLevel::Fastest);
         assert_eq!(packed(Codec::Zstd, 4096, 4096).unpack(&bomb), Err(Refusal::Damaged));
+    }
+
+    #[test]
+    fn a_grain_may_end_with_an_empty_block_as_go_writes_it() {
+        let grain = &cluster()[..512];
+        let usual = compress_to_vec_zlib(grain, 6);
+        let (_, checksum) = usual.split_last_chunk::<4>().unwrap();
+
+        let stream = [b"\x78\x01\x00\x00\x02\xff\xfd", grain, b"\x01\x00\x00\xff\xff", checksum].concat();
+        assert_eq!(packed(Codec::Marked, 512, 512).unpack(&marked(&stream)).unwrap(), grain);
+    }
+
+    #[test]
+    fn no_flipped_bit_gives_a_grain_other_bytes() {
+        let grain: String = (0..256).map(|number| format!("{number:>15}\n")).collect();
+        let stream = compress_to_vec_zlib(grain.as_bytes(), 6);
+
+        for at in 0..stream.len() {
+            let mut damaged = stream.clone();
+            damaged[at] ^= 1;
+            for (codec, bytes) in [(Codec::Marked, marked(&damaged)), (Codec::Zlib, damaged)] {
+                let unpacked = packed(codec, grain.len(), grain.len()).unpack(&bytes);
+                assert!(unpacked.ok().is_none_or(|bytes| bytes == grain.as_bytes()), "{codec:?} at {at}");
+            }
+        }
     }
 
     #[test]
