@@ -1,5 +1,6 @@
 """VMs of VMware become servers: each form of their files, the safeguards, and runs that are interrupted."""
 
+import contextlib
 import gzip
 import json
 import os
@@ -8,6 +9,7 @@ import shutil
 import signal
 import struct
 import tarfile
+import zlib
 from pathlib import Path
 
 import pytest
@@ -271,6 +273,32 @@ def test_damaged_files_are_refused_before_anything_is_made(project, vm, tmp_path
         project.refuses(f"{data}.* is cut off", vmx)
 
 
+def test_the_base_of_a_snapshot_does_not_pass_for_the_disk(project, vm, tmp_path):
+    vmx = vm.as_esxi(tmp_path / "vm")
+    datastore = vm.as_esxi(tmp_path / "other").parent
+    delta = datastore / "disk1-000001.vmdk"
+    run("qemu-img create -f vmdk -F vmdk -b disk1.vmdk", delta)
+    edit(vmx, "disk1.vmdk", f"/vmfs/volumes/other/{delta.name}")
+
+    flags = ["--disk", f"scsi0:1={datastore}/disk1.vmdk"]
+    project.refuses("disk1.vmdk lacks the changes since a snapshot, which are in disk1-000001.vmdk", vmx, *flags)
+
+    # A copy that has merged the snapshot may have the same name.
+    delta.unlink()
+    assert made(project.run(vmx, *flags, "--dry-run"))["volume"] == 2
+
+
+def test_a_descriptor_that_leaves_out_the_end_of_its_data_is_refused(project, vm, tmp_path):
+    vmx = vm.as_esxi(tmp_path / "vm")
+    descriptor = vmx.with_name("disk0.vmdk")
+    edit(descriptor, "RW 20480", "RW 4096")
+    project.refuses(f"disk0-flat.vmdk has {10 * MIB} bytes, but disk0.vmdk covers only {2 * MIB}", vmx)
+
+    append(descriptor, 'RW 16384 FLAT "disk0-flat.vmdk" 4096')
+    project.run(vmx)
+    project.assert_has_disks(vm.disks)
+
+
 def test_what_the_cloud_would_refuse_is_found_before_the_copy(project, vm, tmp_path):
     vmx = vm.as_esxi(tmp_path / "vm")
     project.refuses("has no subnet for 192.0.2.1", vmx, "--address", "ethernet0=192.0.2.1")
@@ -369,6 +397,29 @@ def flip_last_grain(vmdk):
 
     vmdk.write_bytes(content)
     os.utime(vmdk, ns=(times.st_atime_ns, times.st_mtime_ns))
+
+
+def lengthen_first_grain(vmdk):
+    """Flips one bit, by which the first data of a compressed VMDK unpacks to more bytes than it had."""
+    content = bytearray(vmdk.read_bytes())
+    start = next(at + 14 for at in range(0, len(content), 512) if content[at + 12 : at + 14] == b"\x78\x9c")
+    for at in range(start, start + 1000):
+        content[at] ^= 1
+        with contextlib.suppress(zlib.error):
+            if len(zlib.decompressobj(wbits=-15).decompress(content[start:])) > 65536:
+                return vmdk.write_bytes(content)
+        content[at] ^= 1
+
+    raise AssertionError("no bit makes it longer")
+
+
+def test_a_damaged_grain_that_unpacks_too_long_makes_no_server(project, vm, tmp_path):
+    vm.disks[0].write_text("".join(f"{number:>15}\n" for number in range(4096)))
+    ovf = vm.as_ovf(tmp_path / "vm")
+    lengthen_first_grain(ovf.with_name("disk0.vmdk"))
+
+    refused(1, "disk0.vmdk: a compressed part of the image is damaged", *project.command(ovf))
+    assert project.member.all("server") == []
 
 
 def test_a_broken_copy_goes_on_only_with_the_same_files(project, vm, tmp_path):

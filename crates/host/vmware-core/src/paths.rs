@@ -54,6 +54,22 @@ pub fn is_raw_disk(name: &str) -> bool {
     matches!(extension(name).as_str(), "raw" | "img")
 }
 
+/// True for the file that macOS adds to an archive for each other one.
+pub fn is_of_macos(name: &str) -> bool {
+    name.starts_with("._") || name.contains("/._")
+}
+
+/// The file's name in `path`, if VMware would give that to a snapshot of `base`: `disk-000001.vmdk` for
+/// `disk.vmdk`.
+pub fn snapshot_of<'p>(base: &str, path: &'p str) -> Option<&'p str> {
+    let name = path.rsplit(['/', '\\']).next()?;
+    let (stem, rest) = name.rsplit_once('-')?;
+    let (number, ending) = rest.split_at_checked(6)?;
+
+    let is_number = number.bytes().all(|byte| byte.is_ascii_digit());
+    (is_number && base.eq_ignore_ascii_case(&format!("{stem}{ending}"))).then_some(name)
+}
+
 /// True for a file that VMware keeps only while it has a VM open: a lock, one on NFS, or ESXi's swap file.
 pub fn shows_running_vm(name: &str) -> bool {
     name.starts_with(".lck-") || matches!(extension(name).as_str(), "lck" | "vswp")

@@ -299,6 +299,14 @@ fn no_name_leads_out_of_the_folder() {
 }
 
 #[test]
+fn a_snapshot_is_known_by_its_number() {
+    assert_eq!(paths::snapshot_of("db-1.vmdk", "D:\\vms\\DB-1-000002.vmdk"), Some("DB-1-000002.vmdk"));
+    for path in ["db-1.vmdk", "db-2-000002.vmdk", "db-1-backup.vmdk", "db-1-000002/other.vmdk"] {
+        assert_eq!(paths::snapshot_of("db-1.vmdk", path), None, "{path}");
+    }
+}
+
+#[test]
 fn a_manifest_has_no_line_that_is_passed_over() {
     assert_eq!(manifest::parse(MANIFEST.as_bytes()).unwrap()[0].name, "books (1).ovf");
     for (from, to) in [("SHA1", "MD5"), ("SHA1", "SHA256"), ("da39", "xx39"), ("=", "")] {

@@ -4,11 +4,14 @@ use super::blob::{Blob, BlobReader, Span, TEXT_BYTES_MAX};
 use super::folder::Folder;
 use anyhow::{Context, anyhow, bail, ensure};
 use diskimage::{Extent, Format, Reader, Refusal, Refused, Source, Step};
+use std::collections::BTreeMap;
 use vmware_core::descriptor::{self, Data};
 use vmware_core::paths;
 
 /// A byte in the header of a sparse VMDK, which is set while VMware has the file open.
 const UNCLEAN_SHUTDOWN: usize = 72;
+/// A flat file may go on behind its last extent by a footer or some padding, which is shorter than this.
+const TAIL_BYTES: u64 = 1 << 20;
 
 /// How a file holds its part of a disk.
 #[derive(Clone, Copy)]
@@ -105,6 +108,25 @@ fn open_part(folder: &Folder, descriptor: &str, part: descriptor::Part) -> anyho
     Ok(Part { bytes, file: Some((blob, layout)) })
 }
 
+/// A descriptor that was written by hand, or is older than its disk's growth, would cut the disk's end off.
+fn check_covered(descriptor: &str, parts: &[Part]) -> anyhow::Result<()> {
+    let mut ends = BTreeMap::new();
+    for part in parts {
+        if let Some((blob, Layout::Flat(offset))) = &part.file {
+            let end = ends.entry((&blob.name, blob.length())).or_insert(0);
+            *end = (offset + part.bytes).max(*end);
+        }
+    }
+
+    for ((name, length), end) in ends {
+        ensure!(
+            length < end.saturating_add(TAIL_BYTES),
+            "{name} has {length} bytes, but {descriptor} covers only {end}: correct its number of sectors"
+        );
+    }
+    Ok(())
+}
+
 impl DiskFiles {
     /// The disk that a file is, or describes.
     pub fn open(folder: &Folder, blob: Blob) -> anyhow::Result<DiskFiles> {
@@ -149,6 +171,7 @@ impl DiskFiles {
             parts.push(open_part(folder, &blob.name, part)?);
         }
 
+        check_covered(&blob.name, &parts)?;
         Ok(DiskFiles { parts, descriptor: Some(blob) })
     }
 

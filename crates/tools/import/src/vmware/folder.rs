@@ -113,7 +113,7 @@ impl Folder {
     pub fn named_like(&self, extensions: &[&str]) -> anyhow::Result<Vec<String>> {
         let mut names = self.names()?;
         names.retain(|name| extensions.contains(&paths::extension(name).as_str()));
-        names.retain(|name| !name.starts_with("._") && !name.contains("/._"));
+        names.retain(|name| !paths::is_of_macos(name));
         Ok(names)
     }
 

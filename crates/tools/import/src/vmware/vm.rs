@@ -96,6 +96,20 @@ fn read_guest(file: &Blob, args: &Args) -> anyhow::Result<Guest> {
     Ok(guest)
 }
 
+/// Refuses the base of the snapshot that the VM runs on. It would boot, with the data of an earlier day.
+fn check_not_base(folder: &Folder, name: &str, disk: &Disk) -> anyhow::Result<()> {
+    if let Content::File(path) = &disk.content
+        && let Some(snapshot) = paths::snapshot_of(name, path)
+        && folder.find(snapshot)?.is_some()
+    {
+        bail!(
+            "{name} lacks the changes since a snapshot, which are in {snapshot}. Delete the VM's snapshots in \
+             VMware, or export the VM as an OVF"
+        );
+    }
+    Ok(())
+}
+
 impl Vm {
     pub fn open(args: &Args) -> anyhow::Result<Vm> {
         let (folder, file) = locate(&args.file)?;
@@ -148,6 +162,7 @@ impl Vm {
             (Some((_, path)), _) => {
                 let path = path.canonicalize().with_context(|| format!("cannot read {}", path.display()))?;
                 let (folder, name) = Folder::around(&path)?;
+                check_not_base(&folder, &name, disk)?;
 
                 // Other VMs may have their locks in that folder, too.
                 signs_of_life
