@@ -3,14 +3,13 @@
 use super::item::Item;
 use super::resource::{Outcome, name_field, submit};
 use super::server_disks::{local_name, volume_of};
-use super::servers::SERVERS;
+use super::servers::{SERVERS, check_name};
 use super::session::Session;
 use crate::{Cell, Field, Visit};
 use cloud_api::compute::clones::NewClone;
 use cloud_api::compute::hardware::{DiskKind, ServerDisk};
 use cloud_api::compute::servers::Server;
 use cloud_api::network::ports::Port;
-use http_core::Fault;
 
 const ABOUT: &str = "The clone gets the disks as they are now, new MAC and IP addresses, and no floating IP. \
                      Its guest still has what is written in its disks, such as its name and a static \
@@ -22,16 +21,6 @@ async fn label(s: &Session, disk: &ServerDisk) -> String {
     let name =
         volume_of(s, disk).await.map_or_else(|| local_name(disk.kind).to_owned(), |volume| volume.name());
     format!("{name} ({})", disk.device)
-}
-
-/// A second click must not make a second clone.
-async fn check_name(s: &Session, name: &str) -> Result<(), Fault> {
-    let (key, pattern) = super::servers::search(name);
-    let similar = s.api.list::<Server>(&[(key, &pattern)]).await?;
-    if similar.iter().any(|other| other.name == name) {
-        return Err(Fault::conflict("A server has this name already."));
-    }
-    Ok(())
 }
 
 pub async fn form(s: &Session, visit: &Visit, server: &Server) -> Outcome {

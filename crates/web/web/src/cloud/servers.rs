@@ -8,6 +8,7 @@ use crate::{Cell, Column, Row, Table, Tone, Visit};
 use cloud_api::compute::actions::RebootType;
 use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_client::ServerAction;
+use http_core::Fault;
 
 const fn action(
     name: &'static str,
@@ -162,6 +163,16 @@ pub fn server_status(server: &Server) -> Cell {
 pub fn search(text: &str) -> (&'static str, String) {
     let literal = |c: char| if "\\.+*?()|[]{}^$".contains(c) { format!("\\{c}") } else { c.to_string() };
     ("name", format!("(?i){}", text.chars().take(60).map(literal).collect::<String>()))
+}
+
+/// A form that is sent twice must not make two servers.
+pub(super) async fn check_name(s: &Session, name: &str) -> Result<(), Fault> {
+    let (key, pattern) = search(name);
+    let similar = s.api.list::<Server>(&[(key, &pattern)]).await?;
+    if similar.iter().any(|other| other.name == name) {
+        return Err(Fault::conflict("A server of this project has this name already."));
+    }
+    Ok(())
 }
 
 pub fn addresses(server: &Server) -> Cell {

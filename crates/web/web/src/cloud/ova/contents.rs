@@ -42,11 +42,6 @@ fn refuse(why: impl AsRef<str>) -> Fault {
     Fault::bad_request(format!("This VM cannot be imported here: {}.", why.as_ref()))
 }
 
-/// macOS adds such a file for each other one.
-fn is_companion(name: &str) -> bool {
-    name.starts_with("._") || name.contains("/._")
-}
-
 /// True if `written`, as an OVF or a manifest has it, means this member.
 fn means(written: &str, member: &str) -> bool {
     paths::best_match(&[member], written).is_some()
@@ -68,7 +63,7 @@ impl Contents {
         for _ in 0..EARLY_FILES_MAX {
             let Some(Member { name, .. }) = archive.next().await? else { break };
             match paths::extension(&name).as_str() {
-                _ if is_companion(&name) => {}
+                _ if paths::is_of_macos(&name) => {}
                 "ovf" => return Contents::parse(archive.whole(&name).await?, name, manifest).await,
                 "mf" => manifest = Some(read_manifest(archive, &name).await?),
                 "cert" => {}
@@ -149,7 +144,7 @@ impl Contents {
     /// Takes a member that is no disk.
     pub async fn note(&mut self, archive: &mut Archive, member: &str) -> Result<(), Fault> {
         match paths::extension(member).as_str() {
-            _ if is_companion(member) => {}
+            _ if paths::is_of_macos(member) => {}
             "ovf" => return Err(refuse("its archive has several .ovf files")),
             "mf" if self.manifest.is_some() => return Err(refuse("its archive has several manifests")),
             "mf" => self.manifest = Some(read_manifest(archive, member).await?),

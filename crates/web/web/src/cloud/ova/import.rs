@@ -7,6 +7,7 @@
 use super::archive::{Archive, Member};
 use super::contents::Contents;
 use super::order::Order;
+use crate::cloud::servers::check_name;
 use crate::cloud::session::Session;
 use bytes::Bytes;
 use cloud_api::IdOf;
@@ -24,16 +25,6 @@ use vmware_core::Guest;
 
 pub fn size_gib(bytes: u64) -> u64 {
     bytes.div_ceil(1 << 30).max(1)
-}
-
-/// A form that is sent twice must not make two servers.
-async fn check_name(s: &Session, name: &str) -> Result<(), Fault> {
-    // The filter is a regular expression.
-    let pattern = format!("{:.60}", name.replace(|c: char| c.is_ascii_punctuation(), "."));
-    if s.api.list::<Server>(&[("name", &pattern)]).await?.iter().any(|server| server.name == name) {
-        return Err(Fault::conflict("A server of this project has this name."));
-    }
-    Ok(())
 }
 
 async fn delete_ports(s: &Session, ports: &[IdOf<Port>]) {
