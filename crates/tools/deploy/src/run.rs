@@ -157,7 +157,7 @@ fn plan_and_execute(
 
     if args.dry_run {
         print_plan(&plan)?;
-        return Ok(plan.failures);
+        return Ok(vec![]);
     }
 
     if !plan.losses.is_empty() && !args.yes {
