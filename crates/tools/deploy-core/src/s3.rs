@@ -25,7 +25,7 @@ pub struct S3 {
     /// Whether the metrics, which need no login, show the usage of each user and project.
     owner_metrics: bool,
     /// What holds for all tenants. Without this table the cluster's limits stay as they are.
-    pub(crate) limits: Option<S3Limits>,
+    limits: Option<S3Limits>,
 }
 
 impl S3 {
@@ -73,6 +73,11 @@ impl S3 {
         flags
     }
 
+    /// For `s3 limits set`, if the file has `[s3.limits]`.
+    pub fn limit_flags(&self) -> Option<Vec<String>> {
+        self.limits.as_ref().map(S3Limits::flags)
+    }
+
     /// For the catalog.
     pub(crate) fn endpoint(&self, first: SocketAddr) -> String {
         self.domains
@@ -112,8 +117,8 @@ impl S3Limits {
         }
     }
 
-    /// For `s3 limits set`. A key that has left the table lifts its limit.
-    pub(crate) fn flags(&self) -> Vec<String> {
+    /// A key that has left the table lifts its limit.
+    fn flags(&self) -> Vec<String> {
         fn flag(name: &str, value: Option<impl ToString>) -> String {
             format!("--{name}={}", value.map_or("none".to_owned(), |value| value.to_string()))
         }

@@ -235,8 +235,8 @@ impl Planner<'_> {
             self.alone(name, Step::StartS3(at, s3.flags()))?;
         }
 
-        if let Some(limits) = &s3.limits {
-            self.at_monitor(Step::LimitS3(limits.flags()))?;
+        if let Some(flags) = s3.limit_flags() {
+            self.at_monitor(Step::LimitS3(flags))?;
         }
 
         let endpoint = first.filter(|_| spec.with(Role::Cloud).next().is_some()).map(|at| s3.endpoint(at));

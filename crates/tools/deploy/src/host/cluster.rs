@@ -158,7 +158,7 @@ impl Ceph {
                 .map(entry)
                 .filter(|e| MEMORY_OPTIONS.contains(&&*e.name))
                 .collect(),
-            applied_file: self.query(&["config-key", "get", APPLIED_FILE]).ok(),
+            applied_file: self.applied_file(),
             has_own_ports: addresses
                 .any(|a| ![":3300", ":6789"].iter().any(|port| text(&a["addr"]).ends_with(port))),
             fsid: text(&mons["fsid"]).into(),
@@ -174,6 +174,11 @@ impl Ceph {
                 .collect::<Option<_>>()
                 .context("an OSD has no number")?,
         })
+    }
+
+    /// The text of the last `cluster.toml` that was applied to its end.
+    pub fn applied_file(&self) -> Option<String> {
+        self.query(&["config-key", "get", APPLIED_FILE]).ok()
     }
 
     /// `None` under Ceph's monitors.

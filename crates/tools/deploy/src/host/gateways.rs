@@ -88,8 +88,3 @@ pub fn join_s3(endpoint: &str, openrc: &str) -> anyhow::Result<()> {
     let flags = [format!("--openrc={}", openrc.path().display()), format!("--endpoint={endpoint}")];
     Ceph::admin()?.run_tool("s3", &["join-cloud", &flags[0], &flags[1]]).map(drop)
 }
-
-pub fn limit_s3(flags: &[String]) -> anyhow::Result<()> {
-    let words = ["limits", "set"].into_iter().chain(flags.iter().map(String::as_str));
-    Ceph::admin()?.run_tool("s3", &Vec::from_iter(words)).map(drop)
-}

@@ -30,6 +30,7 @@ mod raid;
 mod reboot;
 mod records;
 mod replicas;
+pub mod s3_limits;
 mod secrets;
 mod setup;
 mod shared_address;
@@ -131,7 +132,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::PrepareS3(data_pool) => given = gateways::prepare_s3(data_pool.as_deref())?,
         Step::StartS3(at, flags) => gateways::start_s3(*at, flags, file(files::S3)?)?,
         Step::JoinS3(endpoint) => gateways::join_s3(endpoint, file(files::OPENRC)?)?,
-        Step::LimitS3(flags) => gateways::limit_s3(flags)?,
+        Step::LimitS3(flags) => s3_limits::set(flags)?,
         Step::StartDashboard(monitor, at) => dashboard::start(monitor, *at)?,
         Step::StopDashboard(monitor) => dashboard::stop(monitor)?,
         Step::StartSteward(monitor) => steward::start(monitor)?,

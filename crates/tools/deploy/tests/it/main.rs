@@ -6,4 +6,5 @@ mod initial;
 mod passphrases;
 mod pg_reports;
 mod plan_request;
+mod s3_limits;
 mod shared_address;
