@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 
@@ -80,9 +81,20 @@ def test_while_the_cluster_is_down_what_may_be_an_osd_is_wiped_only_with_the_fla
         device.write(f"bluestore block device\n{uuid}\n")
     refused(1, "may hold an OSD", *VOLUME, "lvm", "zap", disk)
 
-    # `purgedata` has taken the host out of its cluster.
-    (host / "etc/ceph.conf").unlink()
+
+def test_a_host_without_a_ceph_conf_wipes_an_osds_disk_only_with_the_flag(host, disk):
+    """It may have been installed anew, and its cluster may be waiting for this disk."""
+    (host / "etc/ceph.client.admin.keyring").write_text("[client.admin]\n")
+    run("mkfs.ext4 -q", disk)
     run(*VOLUME, "lvm", "zap", disk)
+    assert uuid_on(disk) == ""
+
+    with open(disk, "r+") as device:
+        device.write(f"bluestore block device\n{uuid4()}\n")
+    refused(1, f"may hold an OSD, and no monitor(.|\n)*{FLAG}", *VOLUME, "lvm", "zap", disk)
+    assert b"bluestore" in Path("disk").read_bytes()
+
+    run(*VOLUME, "lvm", "zap", FLAG, disk)
     assert b"bluestore" not in Path("disk").read_bytes()
 
 

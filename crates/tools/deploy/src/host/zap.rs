@@ -67,6 +67,10 @@ fn remove_volume(volume: &LogicalVolume) -> anyhow::Result<()> {
 
 /// A login by the best key that this host has. Each of them may read the map of OSDs.
 fn login() -> anyhow::Result<Option<Ceph>> {
+    // A host that was installed anew knows no monitors, but may still have its cluster's disks.
+    if setup::conf_text()?.is_none() {
+        return Ok(None);
+    }
     if let Ok(ceph) = Ceph::admin() {
         return Ok(Some(ceph));
     }
@@ -84,9 +88,7 @@ fn login() -> anyhow::Result<Option<Ceph>> {
 
 /// What the plan of `deploy disk zap` checks, by this host's own means.
 fn check_no_last_copy(paths: &[PathInfo]) -> anyhow::Result<()> {
-    // A host without a `ceph.conf` belongs to no cluster.
-    if paths.iter().all(|path| path.uuids.is_empty() && !path.has_osd_marks) || setup::conf_text()?.is_none()
-    {
+    if paths.iter().all(|path| path.uuids.is_empty() && !path.has_osd_marks) {
         return Ok(());
     }
 
