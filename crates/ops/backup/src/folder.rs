@@ -1,6 +1,7 @@
 //! The files of a store in a folder, which may be on NFS. All functions block.
 
 use bytes::Bytes;
+use rustix::io::Errno;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
@@ -50,13 +51,21 @@ pub fn put(root: &Path, path: &str, bytes: &[u8]) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
+/// [`ErrorKind::InvalidData`] if the file opens, but its disk does not give its bytes. So a bad sector shows,
+/// and a wrong checksum on ZFS or Btrfs.
 pub fn get(path: &Path, range: Range<u64>) -> io::Result<Option<Bytes>> {
     let Some(mut file) = unless_missing(File::open(path))? else { return Ok(None) };
     let length = range.end.min(file.metadata()?.len()).saturating_sub(range.start);
     let mut bytes = Vec::with_capacity(length as usize);
     file.seek(SeekFrom::Start(range.start))?;
-    file.take(length).read_to_end(&mut bytes)?;
-    Ok(Some(bytes.into()))
+
+    match file.take(length).read_to_end(&mut bytes) {
+        Ok(_) => Ok(Some(bytes.into())),
+        Err(e) if Errno::from_io_error(&e) == Some(Errno::IO) => {
+            Err(io::Error::new(ErrorKind::InvalidData, e))
+        }
+        Err(e) => Err(e),
+    }
 }
 
 /// The files below those entries of a folder whose names begin with `start`.

@@ -107,13 +107,16 @@ impl Repository {
 
     /// The locks of others. Stale ones are removed on the way.
     async fn other_locks(&self) -> anyhow::Result<Vec<Lock>> {
+        let mut missing = BTreeSet::new();
         'listing: loop {
             let mut locks = Vec::new();
             let own = self.held.files.borrow().clone();
             for id in self.list(LOCKS).await?.into_keys().filter(|id| !own.contains(id)) {
                 match self.get_file::<Lock>(LOCKS, id).await? {
                     // Its holder may have replaced it by one that this listing lacks.
-                    None => continue 'listing,
+                    None if missing.insert(id) => continue 'listing,
+                    // Some servers go on listing a deleted file. This listing has any that has replaced it.
+                    None => {}
                     Some(Ok(lock)) if !is_stale(&lock) => locks.push(lock),
                     Some(_) => self.remove_file(LOCKS, id).await?,
                 }

@@ -17,7 +17,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 
@@ -106,6 +106,8 @@ pub struct Repository {
     pub(crate) known: RefCell<Known>,
     pub(crate) unreadable: RefCell<Blobs>,
     pub(crate) snapshots: RefCell<Option<Snapshots>>,
+    /// The backups that were removed since it was opened. A server may still list them.
+    pub(crate) forgotten: RefCell<BTreeSet<Id>>,
     pub(crate) unindexed: RefCell<Vec<Pack>>,
     /// The bytes of the packs in the index files that were written since the index was read.
     pub(crate) unread_bytes: Cell<u64>,
@@ -153,6 +155,7 @@ impl Repository {
             known: RefCell::default(),
             unreadable: RefCell::default(),
             snapshots: RefCell::default(),
+            forgotten: RefCell::default(),
             unread_bytes: Cell::new(0),
             unindexed: RefCell::default(),
             flushing: Mutex::default(),
@@ -297,7 +300,9 @@ impl Repository {
 
     /// Removes a backup. Its data stays until the next pruning.
     pub async fn forget(&self, id: Id) -> anyhow::Result<()> {
-        self.remove_file(SNAPSHOTS, id).await
+        self.remove_file(SNAPSHOTS, id).await?;
+        self.forgotten.borrow_mut().insert(id);
+        Ok(())
     }
 
     pub(crate) fn has_blob(&self, kind: BlobKind, id: Id) -> bool {

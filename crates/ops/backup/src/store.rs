@@ -6,6 +6,7 @@ use crate::owner::as_owner;
 use crate::repository::LOCKS;
 use crate::reserve::is_full;
 use crate::s3::{Bucket, DefaultRetention, S3Access};
+use crate::waiting::warn;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use std::cell::Cell;
@@ -148,18 +149,37 @@ impl Store {
         done.with_context(|| format!("cannot write {}/{path}", self.url))
     }
 
-    /// A part of a file, cut off at its end. `None` if there is no such file.
-    pub(crate) async fn get(&self, path: &str, range: Range<u64>) -> anyhow::Result<Option<Bytes>> {
+    async fn read(&self, path: &str, range: Range<u64>) -> anyhow::Result<Option<Bytes>> {
         #[cfg(test)]
         (self.on_read)(path)?;
 
-        let read = match &self.backend {
+        match &self.backend {
             Backend::Folder(root) => {
                 in_folder(root, path, move |root, path| folder::get(&root.join(path), range.clone())).await
             }
             Backend::S3(bucket) => bucket.get(path, range).await,
+        }
+    }
+
+    /// True if a read has failed by the fault of this one file. A lock never counts, since a damaged one is
+    /// removed.
+    fn is_rotten(&self, path: &str, error: &anyhow::Error) -> bool {
+        let kind = error.downcast_ref().map(io::Error::kind);
+        self.is_folder() && !path.starts_with(LOCKS) && kind == Some(io::ErrorKind::InvalidData)
+    }
+
+    /// A part of a file, cut off at its end. `None` if there is no such file.
+    ///
+    /// One that its disk cannot read is empty. So it counts as damaged, and holds no other work up.
+    pub(crate) async fn get(&self, path: &str, range: Range<u64>) -> anyhow::Result<Option<Bytes>> {
+        let cannot_read = || format!("cannot read {}/{path}", self.url);
+        let read = match self.read(path, range).await {
+            Err(error) if self.is_rotten(path, &error) => {
+                warn(&format!("{}: {error}", cannot_read()));
+                Some(Bytes::new())
+            }
+            read => read.with_context(cannot_read)?,
         };
-        let read = read.with_context(|| format!("cannot read {}/{path}", self.url))?;
 
         // A file's length is known only now. The pause holds the reader's next request back.
         if let Some(bytes) = read.as_ref().filter(|_| is_paced(path)) {

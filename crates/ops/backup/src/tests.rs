@@ -1,5 +1,6 @@
 //! Crashes and damage, on a folder.
 
+mod faulty_stores;
 mod large_disks;
 mod large_stores;
 mod shared_packs;

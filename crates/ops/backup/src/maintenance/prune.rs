@@ -6,7 +6,7 @@ use crate::now;
 use crate::repository::{DATA, Repository};
 use crate::reserve::is_full;
 use crate::waiting::warn;
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use backup_core::prune::{self, Pruned, Sweep, Used};
 use backup_core::{BlobKind, Damage, Id, Pack, Snapshot};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -43,7 +43,18 @@ impl Repository {
         };
 
         let snapshots = self.reread_snapshots().await?;
+        let mut known: BTreeSet<Id> = snapshots.keys().copied().collect();
+        known.extend(self.forgotten.borrow().iter());
         stream::iter(snapshots).map(add).buffer_unordered(self.connections()).try_collect::<()>().await?;
+
+        // One wrong answer of the store, to the listing or to a read, would cost a backup all its data.
+        if let Some(id) = self.snapshot_ids().await?.difference(&known).next() {
+            bail!(
+                "nothing is pruned, since the store lists the backup {}, but has not given it: \
+                 try again, or forget that backup",
+                id.short()
+            );
+        }
         Ok(used.into_inner())
     }
 
