@@ -2,13 +2,14 @@
 
 import json
 import os
+import time
 import urllib.request
 
 import pytest
 
 from harness import sample_buckets
-from harness.backups import Store, User
-from harness.cluster import loligo, read_exports
+from harness.backups import NEVER, Store, User, await_next_second
+from harness.cluster import loligo, loligo_refuses, read_exports
 from harness.s3 import admin, client, new_ec2_user, refused, service_client
 
 SMALL = "--osds 1 --osd-size 4G"
@@ -113,10 +114,11 @@ def test_a_restore_hides_no_bucket_of_its_owner(store, project, files):
     assert project.swift("GET", "").decode().split() == ["Reports", "Reports_2", files]
 
 
-def test_an_object_without_its_data_is_left_out_by_name(store, project, files):
-    def blobs():
-        return {name for name in loligo("rados ls -p s3.data").split() if name.startswith("blob.")}
+def blobs():
+    return {name for name in loligo("rados ls -p s3.data").split() if name.startswith("blob.")}
 
+
+def test_an_object_without_its_data_is_left_out_by_name(store, project, files):
     project.swift("PUT", f"{files}/whole", os.urandom(1 << 20))
     others = blobs()
     project.swift("PUT", f"{files}/hurt", os.urandom(1 << 20))
@@ -125,6 +127,33 @@ def test_an_object_without_its_data_is_left_out_by_name(store, project, files):
     store.refuses('is without the object "hurt"', "create", f"bucket:{files}")
     store.refuses('is without the object "hurt"', "restore", store.newest(), "--to", f"bucket:{files}-restored")
     assert project.swift("GET", f"{files}-restored").decode().split() == ["whole"]
+
+
+def test_the_last_backup_of_a_lost_object_outlasts_a_run_in_which_its_bucket_fails(store, project, files, name):
+    def fail(pattern):
+        await_next_second(time.time())
+        loligo_refuses(1, pattern, "schedule run", name)
+
+    project.swift("PUT", f"{files}/hurt", b"the last readable version")
+    project.swift("PUT", f"{files}-other")
+    store.backup("store add", name)
+    loligo(
+        "schedule add", name, "backup", f"bucket:{files}", f"bucket:{files}-other", "--keep", "last=1", "--store", name, *NEVER
+    )
+    loligo("schedule run", name)
+    whole = {backup["id"] for backup in store.backups() if backup["item"] == f"bucket:{files}"}
+
+    others = blobs()
+    project.swift("PUT", f"{files}/hurt", os.urandom(1 << 20))
+    loligo("rados rm -p s3.data", *(blobs() - others))
+    fail('is without the object "hurt"')
+    project.swift("DELETE", f"{files}/hurt")
+    project.swift("DELETE", files)
+    fail(f"bucket:{files}: ")
+
+    assert whole < {backup["id"] for backup in store.backups()}
+    loligo("schedule remove", name)
+    loligo("backup store remove", name)
 
 
 @pytest.mark.long

@@ -58,7 +58,8 @@ pub struct RunSummary {
     pub notes: Vec<String>,
     failures: Vec<String>,
     omissions: Vec<String>,
-    /// Their new backups lack what could not be read, so the earlier ones may have its only copy.
+    /// Buckets and folders that this run could not read whole. Their older backups may have the only copy of
+    /// what their newer ones lack, so none expires.
     pub partly_unreadable: BTreeSet<Item>,
 }
 

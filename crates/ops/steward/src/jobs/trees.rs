@@ -188,7 +188,10 @@ impl Trees {
                 Err(error)
                     if error.downcast_ref() == Some(&NoSuchBucket)
                         && !is_named(&run.schedule().select, item) => {}
-                Err(error) => summary.fail(item, &error),
+                Err(error) => {
+                    summary.fail(item, &error);
+                    summary.partly_unreadable.insert(item.clone());
+                }
             }
         }
         bytes_read
