@@ -13,6 +13,8 @@ const AUTH_OPTIONS: [&str; 3] = ["auth_cluster_required", "auth_service_required
 /// How a process is launched, which loligo's units decide for themselves. The takeover places the keyrings.
 const LAUNCH_OPTIONS: [&str; 6] =
     ["daemonize", "keyring", "no_config_file", "setgroup", "setuser", "setuser_match_path"];
+/// Where a daemon lives, which the takeover decides. One value for all daemons would keep them from starting.
+const PLACE_OPTIONS: [&str; 4] = ["host", "mds_data", "mon_data", "osd_data"];
 
 /// Where a value in force comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,6 +98,8 @@ pub fn is_same(option: &Opt, a: &str, b: &str) -> bool {
         (Some(a), Some(b)) => (a - b).abs() < 1e-6,
         _ if option.kind == "addr" => address(a) == address(b),
         _ if option.kind == "uuid" => a.trim_matches(['0', '-']) == b.trim_matches(['0', '-']),
+        // A monitor's address may be written with its nonce, which is always 0.
+        _ if option.name == "mon_host" => words(&a.replace("/0", "")) == words(&b.replace("/0", "")),
         _ => words(a) == words(b),
     }
 }
@@ -129,7 +133,10 @@ impl Comparison {
             if AUTH_OPTIONS.contains(&name.as_str()) && value.contains("none") {
                 self.without_cephx.entry((name.clone(), value.clone())).or_default().insert(daemon.into());
             }
-            if LAUNCH_OPTIONS.contains(&name.as_str()) || name.starts_with("debug_") {
+
+            let is_decided =
+                LAUNCH_OPTIONS.contains(&name.as_str()) || PLACE_OPTIONS.contains(&name.as_str());
+            if is_decided || name.starts_with("debug_") {
                 continue;
             }
 

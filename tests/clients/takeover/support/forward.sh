@@ -11,10 +11,9 @@ stock rbd create --size 1M vms/doomed
 settings >"$T/settings"
 
 say "a dry run changes nothing"
-[ "$LAYOUT" != cephadm ] || on h1 sh -c "printf '[mon]\nmon data size warn = 99G\n' >>/var/lib/ceph/$FSID/mon.h1/config"
 takeover start --dry-run "${NEW_OSDS[@]}" >"$T/plan"
 if [ "$LAYOUT" = cephadm ]; then
-  grep -q "host h1: .*mon_data_size_warn" "$T/plan" || die "a daemon's own option is not named: $(cat "$T/plan")"
+  grep -q "option mon_data_avail_crit: It is 1 in .*, and will be 5" "$T/plan" || die "a daemon's own option is not named: $(cat "$T/plan")"
 else
   grep -q "h1:/srv/a, 4.0 GiB" "$T/plan" || die "the plan ignores the host's bluestore_block_size: $(cat "$T/plan")"
 fi

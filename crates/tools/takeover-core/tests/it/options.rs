@@ -46,6 +46,13 @@ fn a_difference_is_told_once_with_both_values_and_its_cause() {
 }
 
 #[test]
+fn nobody_is_advised_to_keep_the_folders_of_cephadm() {
+    for name in ["mon_data", "osd_data", "mds_data"] {
+        assert_eq!(text(name, "/var/lib/ceph/FSID/daemon", Source::Launch), "", "{name}");
+    }
+}
+
+#[test]
 fn a_cluster_that_lets_clients_in_without_keys_is_refused() {
     let is_refused = |name, value| findings(name, value, Source::File).iter().any(Finding::is_refusal);
     assert!(is_refused("auth_service_required", "none"));
@@ -61,6 +68,7 @@ fn spellings_of_one_value_are_no_difference() {
         ("mon_allow_pool_delete", "true", "1"),
         ("public_addr", "v2:192.0.2.1:0/0", "192.0.2.1"),
         ("public_addr", "-", ""),
+        ("mon_host", "[v2:192.0.2.1:3300/0,v1:192.0.2.1:6789/0]", "[v2:192.0.2.1:3300,v1:192.0.2.1:6789]"),
         ("auth_client_required", "cephx, none", "cephx,none"),
     ] {
         assert!(is_same(&options::find(name).unwrap(), printed, written), "{name}");
