@@ -5,6 +5,7 @@
 
 use super::disk_server::DiskServer;
 use super::refusal::Refusal;
+use crate::waiting::Wait;
 use anyhow::{Context, anyhow, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use rustix::process::{Pid, Resource, Rlimit, Signal};
@@ -204,7 +205,7 @@ impl Guestfish {
             return Ok(read?);
         }
 
-        crate::waiting::warn(&format!("still waiting for libguestfs: {SILENCE_ADVICE}"));
+        let _wait = Wait::begin(format!("still waiting for libguestfs: {SILENCE_ADVICE}"));
         let read = timeout(SILENCE_MAX - SILENCE_REPORTED, self.output.read_buf(&mut self.held_back)).await;
         Ok(read.context("libguestfs does not answer")??)
     }
@@ -278,26 +279,51 @@ impl Guestfish {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::WaitStatus;
     use crate::tests::mutate;
     use rng::Rng;
 
-    #[tokio::test]
-    async fn output_of_any_bytes_in_any_pieces_ends_at_its_marker_and_never_without() {
-        let marker = format!("{}\n", backup_core::Id::of(b"marker"));
-        let (input, _commands) = pipe::pipe().unwrap();
-        let (mut child, output) = pipe::pipe().unwrap();
-        let (_store, store_failure) = watch::channel(String::new());
-        let mut guestfish = Guestfish {
+    /// One without a process. The sender stands for its output.
+    fn piped(store_failure: watch::Receiver<String>) -> (Guestfish, pipe::Sender) {
+        let (input, _) = pipe::pipe().unwrap();
+        let (child, output) = pipe::pipe().unwrap();
+        let guestfish = Guestfish {
             input,
             output,
             errors: tempfile::tempfile().unwrap(),
-            marker: marker.clone(),
+            marker: format!("{}\n", backup_core::Id::of(b"marker")),
             held_back: BytesMut::new(),
             is_busy: false,
             store_failure,
             _process: Process(None),
             mounted: None,
         };
+        (guestfish, child)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hanging_libguestfs_is_reported_and_then_given_up() {
+        let (_store, store_failure) = watch::channel(String::new());
+        let (mut guestfish, _child) = piped(store_failure);
+        let status = WaitStatus::default();
+        let began = tokio::time::Instant::now();
+
+        let look = async {
+            tokio::time::sleep(SILENCE_REPORTED + Duration::from_secs(1)).await;
+            status.get()
+        };
+        let (piece, advice) = tokio::join!(status.clone().watch(guestfish.next_piece()), look);
+
+        assert!(advice.unwrap().contains("force_tcg"));
+        assert_eq!(piece.unwrap_err().to_string(), "libguestfs does not answer");
+        assert!(began.elapsed() >= SILENCE_MAX);
+    }
+
+    #[tokio::test]
+    async fn output_of_any_bytes_in_any_pieces_ends_at_its_marker_and_never_without() {
+        let (_store, store_failure) = watch::channel(String::new());
+        let (mut guestfish, mut child) = piped(store_failure);
+        let marker = guestfish.marker.clone();
 
         for seed in 0..500 {
             // A guest cannot know the marker, but this one comes close: it lacks only the newline.
