@@ -17,6 +17,33 @@ pub(crate) fn full_pools(rados: &Local) -> Vec<String> {
     map.pool_names.iter().filter(|(id, _)| is_full(**id)).map(|(_, name)| name.to_string()).collect()
 }
 
+/// Does some work, and meanwhile says `text` with the pools that `look` gives after each period, if any.
+pub(crate) async fn announcing_pools<T>(
+    text: &str,
+    period: Duration,
+    look: impl AsyncFn() -> Vec<String>,
+    work: impl Future<Output = T>,
+) -> T {
+    let watch = async {
+        let mut announced = Vec::new();
+        let mut _wait = None;
+        loop {
+            tokio::time::sleep(period).await;
+
+            let pools = look().await;
+            if pools != announced {
+                _wait = (!pools.is_empty()).then(|| Wait::begin(format!("{text} {}", pools.join(", "))));
+                announced = pools;
+            }
+        }
+    };
+
+    tokio::select! {
+        result = work => result,
+        never = watch => never,
+    }
+}
+
 impl Cluster {
     /// Fails if one of these pools is full, or out of reach. Each comes with its cluster, if that is another.
     pub(crate) async fn check_room_for_snapshot<'a>(
@@ -33,25 +60,10 @@ impl Cluster {
 
     /// Does some work, and meanwhile announces the pools that are full.
     pub(crate) async fn noting_full_pools<T>(&self, work: impl Future<Output = T>) -> T {
-        let watch = async {
-            let mut announced = Vec::new();
-            let mut _wait = None;
-            loop {
-                tokio::time::sleep(LOOK_PERIOD).await;
-                self.rados.await_map(None).await;
-
-                let full = full_pools(&self.rados);
-                if full != announced {
-                    let text = format!("waiting for room, if it needs a full pool: {}", full.join(", "));
-                    _wait = (!full.is_empty()).then(|| Wait::begin(text));
-                    announced = full;
-                }
-            }
+        let look = async || {
+            self.rados.await_map(None).await;
+            full_pools(&self.rados)
         };
-
-        tokio::select! {
-            result = work => result,
-            never = watch => never,
-        }
+        announcing_pools("waiting for room, if it needs a full pool:", LOOK_PERIOD, look, work).await
     }
 }

@@ -2,8 +2,7 @@
 //! the request up in the end, so that one disk keeps neither the others nor the next runs from being saved.
 
 use crate::cluster::{Cluster, TIMEOUT_OPTION};
-use crate::full_pools::full_pools;
-use backup::Wait;
+use crate::full_pools::{announcing_pools, full_pools};
 use fs_client::Mount;
 use fs_mount::FsMount;
 use rados::{Local, Rados};
@@ -48,25 +47,7 @@ impl Cluster {
 
     /// Does some work, and meanwhile announces the pools that do not answer.
     pub(crate) async fn noting_stalls<T>(&self, work: impl Future<Output = T>) -> T {
-        let watch = async {
-            let mut announced = Vec::new();
-            let mut _wait = None;
-            loop {
-                tokio::time::sleep(LOOK_PERIOD).await;
-
-                let pools = self.pools_without_answer(LATE);
-                if pools != announced {
-                    let text = format!("{STALLED} {}", pools.join(", "));
-                    _wait = (!pools.is_empty()).then(|| Wait::begin(text));
-                    announced = pools;
-                }
-            }
-        };
-
-        tokio::select! {
-            result = work => result,
-            never = watch => never,
-        }
+        announcing_pools(STALLED, LOOK_PERIOD, async || self.pools_without_answer(LATE), work).await
     }
 
     /// Does a run's work in a file system. A mount has a session of its own, whose stalls count as well.
