@@ -46,14 +46,20 @@ def stop(cluster, osd):
 
 def make_unfound(cluster, name):
     """Only osd.0 has the object's last write, and it is down."""
+
+    def has_peered():
+        [pg] = cluster.query("pg ls-by-pool disks")["pg_stats"]
+        return len(pg["acting"]) == 2 and {"active", "degraded"} <= set(pg["state"].split("+"))
+
     cluster.wait_until_clean()
     cluster.ceph("osd set norecover")
     stop(cluster, 1)
     Path("newer").write_text("newer")
     run("rados -p disks put", name, "newer")
 
-    cluster.up()
-    cluster.wait_until_active("osd.0", "osd.1")
+    # `up` would wait for the recovery.
+    cluster.start("osd.1")
+    wait_until("osd.1 to know what it lacks", has_peered)
     stop(cluster, 0)
     wait_until("the object to be unfound", lambda: "OBJECT_UNFOUND" in cluster.health_checks())
 
