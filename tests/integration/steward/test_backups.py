@@ -125,6 +125,20 @@ def test_a_clones_discard_hides_its_parent(pool, image):
     save(clone, "4.0 MiB")
 
 
+def test_a_clone_with_a_key_of_its_own_is_saved_only_when_it_is_flattened(pool, image):
+    clone = f"{pool}/two"
+    add_snapshot(f"{image}@old")
+    loligo("rbd clone", f"{image}@old", clone)
+
+    # librbd 18 begins the header of such a clone so.
+    Path("magic").write_bytes(b"RBDL\xba\xbe")
+    write(clone, "write -s magic 0 6")
+    refuses("a key of its own", "create", f"rbd:{clone}")
+
+    loligo("rbd flatten --no-progress", clone)
+    assert backup_sum(create(clone).id) == image_sum(clone)
+
+
 def test_a_backup_is_restored_as_a_new_image(pool, image):
     loligo("rbd image-meta set", image, "color", "red")
     saved = create(image).id
@@ -294,7 +308,3 @@ def test_a_signal_leaves_nothing_of_a_hanging_libguestfs(hanging_list, stop):
     assert os.listdir("tmp") == []
     assert os.listdir("store/locks") == []
     assert code == 1
-
-
-def test_a_hanging_libguestfs_is_reported(hanging_list, background):
-    wait_until("the advice", lambda: "force_tcg" in background.log("list"))

@@ -13,6 +13,7 @@ from harness.built import LOLIGO
 from harness.cluster import loligo, loligo_refuses
 from harness.file_system import Mounts
 from harness.process import is_running, run, run_bytes
+from harness.releases import unpack
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.long
@@ -94,6 +95,26 @@ def test_a_rollback_by_stock_that_is_killed_as_it_begins_hides_no_write(site, st
     store.backup("create rbd:disks/two")
     store.backup("restore", store.newest("disks/two"), "--to", "disks/back")
     assert_has("disks/back", 2)
+
+
+def test_no_map_is_sealed_while_an_osd_of_the_last_release_may_change_it(own_cluster, tmp_path):
+    def is_sealed_by_a_backup():
+        store.backup("create rbd:disks/one")
+        return "loligo.seal" in run("rados -p disks listxattr", f"rbd_object_map.{image_id}")
+
+    cluster = own_cluster()
+    unpack(cluster, "0.5", "stores")
+    cluster.up()
+    cluster.create_pool("disks", pgs=1)
+    loligo("rbd create -s 8M disks/one")
+    image_id = json.loads(run("rbd info --format json disks/one"))["id"]
+    store = Store(tmp_path / "store", tmp_path / "key")
+    store.backup("store add here")
+    assert not is_sealed_by_a_backup()
+
+    wait_until("the daemons' levels", lambda: "waits for" not in loligo("finalize --dry-run --dir", cluster.dir))
+    loligo("finalize --dir", cluster.dir)
+    assert is_sealed_by_a_backup()
 
 
 def test_an_unreadable_file_is_left_out_by_name(site, store, tmp_path):

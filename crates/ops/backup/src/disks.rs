@@ -72,6 +72,24 @@ pub async fn seal_map(image: &LocalImage) -> Result<Option<MapSeal>, Errno> {
     image.seal_map(runtime::System::random_u64() >> 11).await
 }
 
+/// Fails for a clone that librbd 18 has encrypted with a key of its own. Its parent's bytes need another key
+/// and lie at other offsets, so no key would open a copy that has both.
+pub async fn check_one_key(image: &LocalImage) -> anyhow::Result<()> {
+    const CLONE_MAGIC: &[u8] = b"RBDL\xba\xbe";
+
+    let length = CLONE_MAGIC.len() as u64;
+    if image.parent().is_none() || image.size() < length {
+        return Ok(());
+    }
+
+    ensure!(
+        image.read(0, length).await? != CLONE_MAGIC,
+        "it is a clone with a key of its own, and could not be restored: flatten it with Ceph's `rbd` and \
+         its passphrases"
+    );
+    Ok(())
+}
+
 /// A snapshot that was removed meanwhile reads as zeros, without any error.
 async fn still_has(image: &LocalImage, snap: &rbd::Snap) -> anyhow::Result<bool> {
     let header = rbd::Header::load(image.pool(), image.id(), true).await?;

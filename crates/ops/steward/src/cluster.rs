@@ -130,6 +130,11 @@ impl Cluster {
         Ok(serde_json::from_value::<levels::Status>(status)?.in_use)
     }
 
+    /// False also if the monitors do not say.
+    pub(crate) async fn has_level(&self, wanted: StorageLevel) -> bool {
+        self.level().await.is_ok_and(|level| level >= wanted.number())
+    }
+
     /// Refuses an entry that a steward of the previous release would not read, while one may return.
     pub(crate) async fn check_level(&self, entry: &impl Entry) -> anyhow::Result<()> {
         if let Some(field) = entry.field_of_level_4() {

@@ -10,12 +10,13 @@ use crate::Cluster;
 use crate::cloud::{Disk, Resource};
 use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
-use backup::disks::{SNAPSHOT_PREFIX, seal_map};
+use backup::disks::{SNAPSHOT_PREFIX, check_one_key, seal_map};
 use backup::{Backup, Files, InFlight, Repository};
 use backup_api::ON_REQUEST;
 use backup_core::{Item, Kind};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use levels::StorageLevel;
 use rados::Errno;
 use rbd::{LocalImage, MapSeal, Open};
 use schedule::{Counting, Retention};
@@ -119,6 +120,8 @@ struct Saver<'a> {
     selection: &'a Selection,
     /// The bytes that were read from disks.
     read: Cell<u64>,
+    /// An OSD of release 0.5 changes a map without its seal, so a rollback could make that fit again.
+    seals_maps: bool,
     /// The seals of the object maps before this run's snapshots, by the images' ids.
     seals: RefCell<BTreeMap<String, MapSeal>>,
 }
@@ -213,8 +216,14 @@ impl<'a> Saver<'a> {
             let base = same_image.and_then(|(device, old)| Some((earlier.nodes.get(device)?, old)));
 
             let seal = self.seals.borrow_mut().remove(image.id());
-            let saved =
-                self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, seal, base).await;
+            let save = async {
+                // The cloud makes no such clones, and its guests may write any bytes.
+                if item.kind == Kind::Rbd {
+                    check_one_key(&image).await?;
+                }
+                self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, seal, base).await
+            };
+            let saved = save.await;
             image.close().await?;
             let (node, mut description, bytes_read) =
                 saved.with_context(|| Location::from(disk).to_string())?;
@@ -259,7 +268,7 @@ impl<'a> Saver<'a> {
 
         // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
         let take_snapshots = with_images(self.cluster, self.locations(resource), async |images| {
-            for image in images {
+            for image in images.iter().filter(|_| self.seals_maps) {
                 let seal = seal_map(image).await?;
                 self.seals.borrow_mut().extend(seal.map(|seal| (image.id().to_owned(), seal)));
             }
@@ -437,6 +446,7 @@ async fn save_and_expire(
         repository,
         selection: &selection,
         read: Cell::new(0),
+        seals_maps: cluster.has_level(StorageLevel::V5).await,
         seals: RefCell::default(),
     };
 

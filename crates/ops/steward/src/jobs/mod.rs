@@ -17,7 +17,7 @@ pub use snapshots::foreseen_failures;
 use crate::cluster::{Cluster, ClusterArgs};
 use backup::maintenance::Extension;
 use backup::{Repository, WaitStatus, size};
-use levels::{Level, StorageLevel};
+use levels::StorageLevel;
 use steward_core::{Check, Job, Outcome};
 use tokio::sync::oneshot;
 
@@ -32,7 +32,7 @@ impl Running {
         let shown = status.clone();
         let execute = async move || {
             let cluster = cluster_args.connect().await?;
-            let is_shown = cluster.level().await.is_ok_and(|level| level >= StorageLevel::V4.number());
+            let is_shown = cluster.has_level(StorageLevel::V4).await;
             let status = if is_shown { shown } else { WaitStatus::default() };
             status.watch(cluster.noting_full_pools(Box::pin(run.execute(&cluster)))).await
         };
@@ -134,7 +134,7 @@ async fn extend_object_lock(repository: &Repository, summary: &mut RunSummary) {
 impl Run {
     async fn back_up(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
         let repository = self.repository().await?;
-        if cluster.level().await.is_ok_and(|level| level >= StorageLevel::V5.number()) {
+        if cluster.has_level(StorageLevel::V5).await {
             repository.cut_large_disks();
         }
 
