@@ -32,7 +32,7 @@ def host():
 @pytest.fixture
 def disk():
     run("truncate -s 32M disk")
-    node = run("losetup --find --show disk").strip()
+    node = run("losetup --find --show --partscan disk").strip()
     yield node
     run("losetup --detach", node)
 
@@ -96,6 +96,18 @@ def test_a_host_without_a_ceph_conf_wipes_an_osds_disk_only_with_the_flag(host, 
 
     run(*VOLUME, "lvm", "zap", FLAG, disk)
     assert b"bluestore" not in Path("disk").read_bytes()
+
+
+@pytest.mark.parametrize("names", [["{}p1", "link"], ["{}", "{}p1"]])
+def test_a_partition_may_be_named_twice(host, disk, names):
+    run("sfdisk -q --label gpt", disk, stdin="size=8MiB\nsize=8MiB\n")
+    run("partx --update", disk)
+    run("mkfs.ext4 -q", f"{disk}p1")
+    Path("link").symlink_to(f"{disk}p1")
+
+    run(*VOLUME, "lvm", "zap", "--destroy", *(str(Path(name.format(disk)).absolute()) for name in names))
+    assert not Path(f"{disk}p1").exists()
+    assert Path(f"{disk}p2").exists() == ("link" in names)
 
 
 def test_an_osd_in_a_folder_waits_for_the_file_system_that_is_mounted_there(host, background, tmp_path):

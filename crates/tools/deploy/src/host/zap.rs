@@ -11,6 +11,7 @@ use anyhow::ensure;
 use deploy_core::disks::Record;
 use deploy_core::path_info::{PathInfo, PathKind};
 use deploy_core::{Daemon, Failure, files};
+use std::collections::BTreeSet;
 
 /// The flags of `ceph-volume lvm zap`.
 #[derive(Clone, Copy)]
@@ -45,7 +46,9 @@ fn wipe(path_info: &PathInfo, removable: Removable) -> anyhow::Result<()> {
         lvm::at(&device.path)?.iter().try_for_each(LogicalVolume::clear_osd_tags)?;
     }
 
-    for begun in &path_info.osds {
+    // The wiping of one of its partitions may have removed a record.
+    let recorded = records::all()?;
+    for begun in path_info.osds.iter().filter(|begun| recorded.iter().any(|other| other.uuid == begun.uuid)) {
         records::remove(begun)?;
         if let Some(id) = begun.id {
             say(
@@ -138,6 +141,19 @@ fn destroy(path_info: &PathInfo) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Each device once, whatever its names. A disk comes after its partitions, and those after the volumes on them,
+/// since what lies on a device vanishes when that is wiped.
+fn in_order(mut paths: Vec<PathInfo>) -> Vec<PathInfo> {
+    let mut seen = BTreeSet::new();
+    paths.retain(|path| seen.insert(path.real.clone()));
+    paths.sort_by_key(|path| match path.kind {
+        PathKind::Volume => 0,
+        PathKind::Partition => 1,
+        _ => 2,
+    });
+    paths
+}
+
 /// `ceph-volume lvm zap`. All devices are checked before the first is wiped.
 pub fn by_hand(paths: &[String], options: ZapOptions) -> anyhow::Result<()> {
     let _turn = system::take_turn()?;
@@ -156,7 +172,7 @@ pub fn by_hand(paths: &[String], options: ZapOptions) -> anyhow::Result<()> {
         found.iter().try_for_each(check_destroy)?;
     }
 
-    for path_info in &found {
+    for path_info in &in_order(found) {
         wipe(path_info, removable)?;
         if options.destroys {
             destroy(path_info)?;
