@@ -15,6 +15,7 @@ from harness.dashboard import Client
 from harness.vmware import MACS, MIB, Vm, assert_same_bytes, make_raw, write_manifest
 
 NETWORK = "/network/v2.0"
+FLAVORS = "/compute/v2.1/flavors"
 SERVERS = "/compute/v2.1/servers"
 LAN = {"name": "lan", "wire": "public", "vlan": "3102", "cidr": "192.0.2.0/24", "gateway": "192.0.2.1", "giver": "cloud"}
 POOL = {"first": "192.0.2.100", "last": "192.0.2.199"}
@@ -97,9 +98,7 @@ def test_the_disks_of_an_import_do_not_look_like_leftovers(user: User, vm: Vm, b
 
 
 @pytest.mark.long
-def test_the_files_of_vsphere_s_export_need_no_packing(
-    user: User, vm: Vm, b: Browser, cluster: Cluster, tmp_path: Path
-) -> None:
+def test_the_files_of_vsphere_s_export_need_no_packing(user: User, vm: Vm, b: Browser, cluster: Cluster, tmp_path: Path) -> None:
     ovf = vm.as_ovf(tmp_path / "vm")
     # Too long for the header of a tar archive.
     long_name = f"{'Bücher ' * 20}1.vmdk"
@@ -216,6 +215,24 @@ def test_refusals_are_in_the_words_of_the_page(user: User) -> None:
 
 def test_a_resize_begins_at_the_present_flavor(user: User) -> None:
     assert re.search(r'value="2" selected>m1.small', user.page(f"servers/{user.boot()}/resize"))
+
+
+def test_a_resize_begins_at_no_flavor_if_the_present_one_is_gone(cloud: Login, user: User, name: str) -> None:
+    cloud.ok("POST", FLAVORS, {"flavor": {"id": name, "name": name, "vcpus": 2, "ram": 1024, "disk": 1}})
+    assert user.errors("servers/new", user.server_form() | {"flavor": name}) == {}
+    server = user.login.until("server", "books", "ACTIVE")["id"]
+    cloud.ok("DELETE", f"{FLAVORS}/{name}")
+
+    assert re.search(r'<option value="([^"]*)"', user.page(f"servers/{server}/resize"))[1] == ""
+    assert "flavor" in user.errors(f"servers/{server}/resize", {"flavor": ""})
+
+
+def test_a_flavor_with_a_device_says_so_and_is_not_the_default(operator: User, name: str) -> None:
+    operator.login.ok("POST", FLAVORS, {"flavor": {"id": name, "name": name, "vcpus": 1, "ram": 64, "disk": 1}})
+    operator.login.ok("POST", f"{FLAVORS}/{name}/os-extra_specs", {"extra_specs": {"pci_passthrough:alias": "nvme:1"}})
+
+    labels = re.findall(r"<option [^>]*>([^<]* GiB disk[^<]*)", operator.page("servers/new"))
+    assert labels[-1] == f"{name}: 1 vCPU, 64 MiB memory, 1 GiB disk, PCI nvme:1"
 
 
 def test_flavors_show_their_room_to_grow(operator: User, name: str) -> None:

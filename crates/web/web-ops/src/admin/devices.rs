@@ -123,6 +123,10 @@ async fn withdraw(session: &Session, visit: &Visit, device: &PciDevice) -> Outco
         let text = "Its server does not start until you offer it another device of this host.";
         page = page.with(Block::Notice(Tone::Warn, text.into()));
     }
+    if device.status == "needs_cleaning" {
+        let text = "It has a former server's data. Once it is withdrawn, the cloud no longer knows that.";
+        page = page.with(Block::Notice(Tone::Warn, text.into()));
+    }
 
     let question = format!("Withdraw this device of {}? No server gets it any more.", device.host);
     let form = Form::new(visit, "Withdraw", []).confirm(question, functions(device)).cancel(URL);

@@ -5,13 +5,11 @@ use cloud_api::compute::flavors::Flavor;
 use cloud_client::FlavorSpec;
 use http_core::Fault;
 use std::collections::{BTreeMap, BTreeSet};
-use web::cloud::flavors::{MAX_MEMORY, MAX_VCPUS, room};
+use web::cloud::flavors::{MAX_MEMORY, MAX_VCPUS, PCI_ALIAS, room};
 use web::cloud::{Session, no_page, submit};
 use web::{Action, Cell, Column, Field, Form, Live, Page, Row, Table, Visit};
 
 pub const URL: &str = "/dashboard/admin/flavors";
-
-const PCI_ALIAS: &str = "pci_passthrough:alias";
 
 /// Public and private ones, the smallest first.
 async fn all(session: &Session) -> Result<Vec<Flavor>, Fault> {

@@ -9,6 +9,7 @@ use http_core::Fault;
 /// The extra specs that limit a running server's growth.
 pub const MAX_VCPUS: &str = "hw:hotplug_max_vcpus";
 pub const MAX_MEMORY: &str = "hw:hotplug_max_memory_mb";
+pub const PCI_ALIAS: &str = "pci_passthrough:alias";
 
 /// How far a running server of this flavor can grow, such as `16 vCPU and 64 GiB`.
 pub fn room(flavor: &Flavor) -> Option<String> {
@@ -20,10 +21,15 @@ pub fn room(flavor: &Flavor) -> Option<String> {
     (!limits.is_empty()).then(|| limits.join(" and "))
 }
 
-/// Those that the project may use, the smallest first.
+fn devices(flavor: &Flavor) -> Option<&str> {
+    flavor.extra_specs.get(PCI_ALIAS).map(|value| value.trim()).filter(|value| !value.is_empty())
+}
+
+/// Those that the project may use, the smallest first. Those with devices come last, since a form begins at the
+/// first, and a drive that was taken by mistake needs cleaning.
 pub(super) async fn offered(s: &Session) -> Result<Vec<Flavor>, Fault> {
     let mut flavors = s.api.list::<Flavor>(&[]).await?;
-    flavors.sort_by_key(|flavor| (flavor.ram_mib, flavor.vcpus, flavor.disk_gib));
+    flavors.sort_by_key(|flavor| (devices(flavor).is_some(), flavor.ram_mib, flavor.vcpus, flavor.disk_gib));
     Ok(flavors)
 }
 
@@ -31,11 +37,26 @@ fn label(flavor: &Flavor) -> String {
     let Flavor { summary, vcpus, ram_mib, disk_gib, .. } = flavor;
     let memory = bytes(ram_mib << 20);
     let room = room(flavor).map(|room| format!(", room for {room}")).unwrap_or_default();
-    format!("{}: {vcpus} vCPU, {memory} memory, {disk_gib} GiB disk{room}", summary.name)
+    let devices = devices(flavor).map(|devices| format!(", PCI {devices}")).unwrap_or_default();
+    format!("{}: {vcpus} vCPU, {memory} memory, {disk_gib} GiB disk{devices}{room}", summary.name)
+}
+
+fn choices(flavors: &[Flavor]) -> impl Iterator<Item = (&str, String)> {
+    flavors.iter().map(|flavor| (flavor.summary.id.as_str(), label(flavor)))
 }
 
 pub(super) fn field(flavors: &[Flavor]) -> Field {
-    let choices = flavors.iter().map(|flavor| (flavor.summary.id.as_str(), label(flavor)));
     let hint = if flavors.is_empty() { "There is none yet. An administrator makes them." } else { "" };
-    Field::select("flavor", "Flavor", choices).hint(hint)
+    Field::select("flavor", "Flavor", choices(flavors)).hint(hint)
+}
+
+/// It begins at the flavor with a name. If that is private or deleted, it begins at none, and not at the smallest.
+pub(super) fn field_at(flavors: &[Flavor], name: &str) -> Field {
+    match flavors.iter().find(|flavor| flavor.summary.name == name) {
+        Some(present) => field(flavors).value(present.summary.id.as_str()),
+        None => {
+            let none = ("", "Choose a flavor".to_owned());
+            Field::select("flavor", "Flavor", [none].into_iter().chain(choices(flavors)))
+        }
+    }
 }

@@ -194,10 +194,9 @@ pub async fn annotate(s: &Session, visit: &Visit, server: &Server) -> Outcome {
 pub async fn resize(s: &Session, visit: &Visit, server: &Server) -> Outcome {
     let hint = "The server restarts, unless both flavors have the same room to grow. Then confirm or revert \
                 the resize. After a restart, a revert discards what was written to its local disks. A flavor \
-                without the server's PCI drive gives that drive up, with its data.";
+                with fewer PCI drives gives up the last ones, with their data.";
     let offered = flavors::offered(s).await?;
-    let present = offered.iter().find(|flavor| flavor.summary.name == server.flavor.original_name);
-    let field = flavors::field(&offered).value(present.map_or("", |it| it.summary.id.as_str())).hint(hint);
+    let field = flavors::field_at(&offered, &server.flavor.original_name).hint(hint);
 
     let (page, form) = SERVERS.item_form(visit, server, "Resize", [field]);
     submit(page, form, async |f| {

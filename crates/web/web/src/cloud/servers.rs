@@ -59,14 +59,16 @@ const UNSHELVE: Operation =
 const CONFIRM: Operation = action(
     "confirm",
     "Confirm resize",
-    "The new flavor stays, and the resize can no longer be reverted.",
+    "The new flavor stays, and the resize can no longer be reverted. A PCI drive that only the old flavor \
+     has is given up, with its data.",
     ServerAction::ConfirmResize,
 );
 const REVERT: Operation = discarding(action(
     "revert",
     "Revert resize",
-    "The old flavor comes back, and the local disks go back to the moment of the resize: all that was \
-     written to them since is lost. Volumes keep their data.",
+    "The old flavor comes back. Unless the server grew without a restart, its local disks go back to the \
+     moment of the resize: all that was written to them since is lost. So is a PCI drive that only the new \
+     flavor has. Volumes keep their data.",
     ServerAction::RevertResize,
 ));
 const MIGRATE: Operation = action(
@@ -77,7 +79,7 @@ const MIGRATE: Operation = action(
 );
 const DELETE: Operation = Operation::delete(
     "Its local disks, its snapshots and the volumes that were made with it are deleted, with all their data. \
-     So are the keys in its TPM. Its backups stay. This cannot be undone.",
+     So are the keys in its TPM, and it gives up its PCI drives. Its backups stay. This cannot be undone.",
 );
 
 /// The operations in the list of all projects' servers.
