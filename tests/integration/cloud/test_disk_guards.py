@@ -6,7 +6,7 @@ Stock librbd plays Proxmox, the operator and the guests.
 import random
 import struct
 import uuid
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -49,6 +49,13 @@ class Disk(Image):
         rbd.RBD().rename(self.pool, self.name, f"former-{self.name}")
         self.create("stranger")
 
+    @contextmanager
+    def migrated_away(self):
+        """Its name leads to no image meanwhile, as it briefly does in each migration's preparation and abort."""
+        rbd.RBD().migration_prepare(self.pool, self.name, self.pool, f"away-{self.name}")
+        yield
+        rbd.RBD().migration_abort(self.pool, f"away-{self.name}")
+
 
 class SharedPools(Site):
     """What the cloud's administrator does."""
@@ -85,6 +92,20 @@ class SharedPools(Site):
         self.delete(volume)
         pool = self.pools["volumes"]
         wait_for("the trash", lambda: [entry for entry in rbd.RBD().trash_list(pool) if volume in entry["name"]], [])
+
+    def await_job(self, kind, resource, *busy):
+        """Gives `waits` once a record's job waits for a migration, or else the status at which it has ended."""
+
+        def look():
+            status, found = self.cloud.ask("GET", f"{self.cloud.paths[kind]}/{resource}")
+            if status != 200 or found[kind]["status"] not in busy:
+                return found[kind]["status"] if status == 200 else "gone"
+
+            path = f"{self.volumes.root}/messages/{resource}"
+            message = self.cloud.ask("GET", path, headers={"openstack-api-version": "volume 3.3"})
+            return "is being migrated" in str(message) and "waits"
+
+        return wait_until(f"the job of {resource}", look)
 
     def imported(self, disk):
         """The volume that remains of a guest of Proxmox with this disk."""
@@ -226,6 +247,62 @@ def test_a_volume_with_a_journal_is_free_after_its_revert(site):
     path = f"{site.cloud.paths['volume']}/{volume}/action"
     wait_for("the answer to a reservation", lambda: site.cloud.ask("POST", path, {"os-reserve": {}})[0], 202)
     disk.expect("kept")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("job", ["revert", "restore"])
+def test_an_overwrite_waits_for_a_name_that_a_migration_has_taken(site, job):
+    volume, disk = site.new_volume("saved")
+    snapshot = site.volumes.copy("snapshot", volume)
+    backup = site.volumes.copy("backup", volume)
+    disk.write("damaged")
+
+    with disk.migrated_away():
+        if job == "revert":
+            site.act(volume, "revert", snapshot_id=snapshot)
+        else:
+            site.post(f"{site.cloud.paths['backup']}/{backup}/restore", {"restore": {"volume_id": volume}})
+        assert site.await_job("volume", volume, "reverting", "restoring-backup") == "waits"
+
+    site.cloud.until("volume", volume, "available")
+    disk.expect("saved")
+    assert f"snapshot-{snapshot}" in disk.snapshots()
+
+
+@pytest.mark.long
+def test_a_deletion_waits_for_a_name_that_a_migration_has_taken(site):
+    volume, disk = site.new_volume("doomed")
+    snapshot = site.volumes.copy("snapshot", volume)
+
+    for kind, doomed in ("snapshot", snapshot), ("volume", volume):
+        with disk.migrated_away():
+            site.cloud.ok("DELETE", f"{site.cloud.paths[kind]}/{doomed}")
+            assert site.await_job(kind, doomed, "deleting") == "waits"
+
+        site.cloud.until(kind, doomed, "gone")
+        assert kind == "volume" or disk.snapshots() == {}
+    assert not disk.exists()
+
+
+@pytest.mark.long
+def test_the_snapshot_of_a_broken_copy_goes_with_its_image(site):
+    volume, disk = site.new_volume("copied")
+    action = {"os-volume_upload_image": {"image_name": volume}}
+
+    # The image has no room, so its copy never ends well.
+    site.volumes.upload("filler", b"filler")
+    failures = site.cluster.log("cloud").count("reached its quota")
+    with full_pool(site.cluster.dir, "images"):
+        begun = site.post(f"{site.cloud.paths['volume']}/{volume}/action", action)
+        image = begun["os-volume_upload_image"]["image_id"]
+        wait_until("a failed copy", lambda: site.cluster.log("cloud").count("reached its quota") > failures)
+
+        # As a copy leaves it whose process is killed.
+        with disk.open() as opened, suppress(rbd.ImageExists):
+            opened.create_snap(f"image-of-{image}")
+        site.cloud.ok("DELETE", f"{IMAGES}/{image}")
+
+    wait_for("the snapshot to go", disk.snapshots, {})
 
 
 @pytest.mark.long

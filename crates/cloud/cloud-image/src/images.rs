@@ -145,9 +145,12 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         return Err(Fault::forbidden(format!("Image {id} is protected and cannot be deleted.")).into());
     }
 
-    if let Some(Writer::Copy { volume }) = image.writer.take() {
-        volume_status::copied(&mut state.volume, ctx.now.into(), &volume, None);
+    if let Some(Writer::Copy { volume }) = &image.writer {
+        volume_status::copied(&mut state.volume, ctx.now.into(), volume, None);
     }
+
+    // The deletion cleans up after a copy at its source.
+    image.writer.take_if(|writer| !matches!(writer, Writer::Copy { .. } | Writer::Disk { .. }));
 
     (image.status, image.since) = (Status::Deleted, ctx.now.into());
     state.image.images.put(image);

@@ -97,7 +97,8 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
             if !again || now.since(image.since) > COPY_TIMEOUT =>
         {
             volume_status::copied(&mut state.volume, now, &volume, Some(why));
-            (image.status, image.writer, image.since) = (Status::Deleted, None, now);
+            image.status = Status::Deleted;
+            image.since = now;
         }
         (ImageJob::Disk { .. } | ImageJob::Empty { .. }, JobOutcome::Stored(content)) => {
             stored(&mut image, content, now)
@@ -105,7 +106,8 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
         (ImageJob::Disk { .. } | ImageJob::Empty { .. }, JobOutcome::Failed { why, again })
             if !again || now.since(image.since) > COPY_TIMEOUT =>
         {
-            (image.status, image.writer, image.since) = (Status::Deleted, None, now);
+            image.status = Status::Deleted;
+            image.since = now;
             image.why = Some(why.clone());
         }
         (ImageJob::Download { .. }, JobOutcome::Stored(content)) => {

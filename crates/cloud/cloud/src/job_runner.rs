@@ -207,6 +207,29 @@ impl JobRunner {
         }
     }
 
+    /// The disk that was being copied when its image was deleted or given up.
+    fn source_of(&self, image: &str) -> Option<Location> {
+        let machine = self.requests.raft_group.machine();
+        let state = machine.state();
+        match state.image.images.get(image)?.writer.as_ref()? {
+            image::Writer::Copy { volume } => state.volume.location(volume),
+            image::Writer::Disk { disk } => Some(state.storage().disks.pool.locate(disk)),
+            _ => None,
+        }
+    }
+
+    /// A copy that ended with its process has left its snapshot. The source may be in a cluster that does not
+    /// answer, which must not keep the image from being deleted.
+    async fn release_source(&self, leader: &Leadership, image: &str) {
+        let Some(Location { pool, image: disk }) = self.source_of(image) else { return };
+
+        let id = image.to_owned();
+        let remove = async move |[pool]: [_; 1]| files::remove_copy_snap(&pool, &disk, &id).await;
+        if let Err(fail) = leader.run([&pool], remove).await {
+            tracing::warn!("the source of image {image} may keep its snapshot: {}", fail.why);
+        }
+    }
+
     async fn for_image(
         &self,
         leader: &Leadership,
@@ -221,6 +244,7 @@ impl JobRunner {
                 return Ok(if is_stored { JobOutcome::Later(WATCH) } else { JobOutcome::Done });
             }
             O::Delete { image } => {
+                self.release_source(leader, &image).await;
                 leader
                     .run([&store.pool], async move |[images]| {
                         holders::delete(&images, &image, Action::DeleteImage).await

@@ -221,7 +221,10 @@ impl Row for Image {
             entries.add(ImagesBy::Ticket(ticket));
         }
 
-        if let Some(Writer::Copy { volume: disk } | Writer::Disk { disk }) = &self.writer {
+        // A deleted image still names its source, but reads it no more.
+        if let Some(Writer::Copy { volume: disk } | Writer::Disk { disk }) = &self.writer
+            && self.status != Status::Deleted
+        {
             entries.add(ImagesBy::Source(disk));
         }
 

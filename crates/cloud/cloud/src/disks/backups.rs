@@ -11,14 +11,15 @@ use super::holders::{self, Action};
 use super::overwrite::{refill, resume};
 use super::unpack::{PIECE, changed};
 use super::{
-    At, Fail, Stop, build, check_snap_remains, encryption, open, open_at, remove, remove_snap, volumes, with,
+    At, Fail, Stop, build, check_snap_remains, encryption, open, open_at, open_if_exists, remove,
+    remove_snap, volumes, with,
 };
 use bytes::Bytes;
 use cloud_core::storage::Layout;
 use cloud_core::volume::{Content, RestoreKeys, Saved, image_bytes};
 use rados::Local;
 use rados_core::{Host, Pool};
-use rbd_core::{Create, Image, Open, directory, stream, sync};
+use rbd_core::{Create, Image, directory, stream, sync};
 use sha2::{Digest, Sha256};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -334,10 +335,10 @@ pub async fn unbackup<R: Host>(backups: Pool<R>, c: &Saved) -> Result<(), Fail> 
         remove_snap(base, &c.mark).await?;
         Ok(base.snaps().await.at(&c.base)?.is_empty())
     };
-    let is_last = match Image::open(&backups, &c.base, &Open::default()).await {
+    let is_last = match open_if_exists(&backups, &c.base).await? {
+        Some(base) => with(base, strip).await?,
         // (It may be half made, or half removed.)
-        Err(Errno::ENOENT) => true,
-        base => with(base.at(&c.base)?, strip).await?,
+        None => true,
     };
 
     if is_last {

@@ -4,7 +4,9 @@
 
 use super::budget::Budget;
 use super::intake::{Pieces, fill};
-use super::{At, Fail, Stop, build, check_snap_remains, defaults, open, open_at, remove, volumes, with};
+use super::{
+    At, Fail, Stop, build, check_snap_remains, defaults, open, open_at, remove, remove_snap_of, volumes, with,
+};
 use bytes::Bytes;
 use cloud_core::image::Content;
 use rados::Local;
@@ -130,6 +132,15 @@ pub async fn load(
         .await
 }
 
+fn copy_snap_name(id: &str) -> String {
+    format!("image-of-{id}")
+}
+
+/// Removes the snapshot that a copy of a disk to the image `id` has taken.
+pub async fn remove_copy_snap(disks: &Pool<Local>, name: &str, id: &str) -> Result<(), Fail> {
+    remove_snap_of(disks, name, &copy_snap_name(id)).await
+}
+
 /// Reads a disk for the image `id`: as it was while its guest was frozen for that, or else as it is now.
 async fn read_disk<T>(
     disks: &Pool<Local>,
@@ -146,17 +157,20 @@ async fn read_disk<T>(
 
     // A snapshot, so that a server that writes meanwhile does not tear it. Each image has its own: after a
     // reset of the state, the next one may begin before this one has ended.
-    let snap = format!("image-of-{id}");
+    let snap = copy_snap_name(id);
     let taken = with(open(disks, name).await?, async |v: &Image<Local>| {
         // Release 0.3 named it after the disk.
-        super::remove_snap(v, &format!("image-of-{name}")).await?;
+        super::remove_snap(v, &copy_snap_name(name)).await?;
         super::remove_snap(v, &snap).await?;
         v.snap_create(&snap).await.at(&snap)
     });
-    taken.await?;
+    let take_and_read = async {
+        taken.await?;
+        with(open_at(disks, name, &snap).await?, read).await
+    };
 
-    let result = with(open_at(disks, name, &snap).await?, read).await;
-    with(open(disks, name).await?, async |v: &Image<Local>| super::remove_snap(v, &snap).await).await?;
+    let result = take_and_read.await;
+    remove_copy_snap(disks, name, id).await?;
     result
 }
 
@@ -200,7 +214,14 @@ pub async fn load_disk(
     to: mpsc::Sender<Option<Bytes>>,
 ) -> Result<(), Fail> {
     let send_all = async |disk: &Image<Local>| send(disk, 0..disk.size(), &stop, &to, Some).await;
-    read_disk(&disks, &name, &id, send_all).await?;
+    let sent = read_disk(&disks, &name, &id, send_all).await;
+
+    // The second half has failed, and knows why.
+    if to.is_closed() {
+        return Ok(());
+    }
+
+    sent?;
     to.send(None).await.map_err(|_| Fail::later("nobody stores the image"))
 }
 

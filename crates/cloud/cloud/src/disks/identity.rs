@@ -2,7 +2,7 @@
 
 use super::holders::{self, Action};
 use super::volumes::NewImage;
-use super::{At, Fail, build, forced, forget_name, id, move_to_trash, remove_leftovers};
+use super::{At, Fail, build, find_id, forced, forget_name, id, lookup, move_to_trash, remove_leftovers};
 use cloud_core::volume::{VolumeJob, image_bytes};
 use rados_core::{Host, Pool};
 use rbd_core::{directory, metadata, names};
@@ -19,24 +19,29 @@ enum Lookup {
     Foreign,
 }
 
-async fn look_up<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<Lookup, Errno> {
-    let Some(image_id) = id(pool, name).await? else { return Ok(Lookup::Missing) };
-    match metadata::get(pool, &names::header(&image_id), TAG_KEY).await {
-        Ok(tag) if tag == volume.as_bytes() => Ok(Lookup::Own(image_id)),
-        Ok(_) | Err(Errno::ENOENT) => Ok(Lookup::Foreign),
-        Err(e) => Err(e),
-    }
+async fn look_up<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<Lookup, Fail> {
+    let own_id = async || {
+        let image_id = id(pool, name).await?.ok_or(Errno::ENOENT)?;
+        let tag = metadata::get(pool, &names::header(&image_id), TAG_KEY).await?;
+        if tag == volume.as_bytes() { Ok(image_id) } else { Err(Errno::ENOENT) }
+    };
+
+    Ok(match lookup::find(pool, name, own_id).await? {
+        Some(image_id) => Lookup::Own(image_id),
+        None if id(pool, name).await.at(name)?.is_some() => Lookup::Foreign,
+        None => Lookup::Missing,
+    })
 }
 
 /// Tags the image with this name, if there is one.
 pub async fn tag<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
-    let Some(image_id) = id(pool, name).await.at(name)? else { return Ok(()) };
+    let Some(image_id) = find_id(pool, name).await? else { return Ok(()) };
     metadata::set(&forced(pool), &names::header(&image_id), TAG_KEY, volume.as_bytes()).await.at(name)
 }
 
 /// Fails if a volume's name belongs to another image now.
 pub async fn check<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
-    match look_up(pool, name, volume).await.at(name)? {
+    match look_up(pool, name, volume).await? {
         Lookup::Missing | Lookup::Own(_) => Ok(()),
         Lookup::Foreign => Err(Fail::never(format!(
             "another image has taken the name {name}: its metadata {TAG_KEY} is not {volume}"
@@ -73,7 +78,7 @@ pub async fn tag_replacement<R: Host>(pool: &Pool<R>, job: &VolumeJob, volume: &
 pub async fn remove<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
     remove_leftovers(pool, name).await?;
 
-    match look_up(pool, name, volume).await.at(name)? {
+    match look_up(pool, name, volume).await? {
         Lookup::Own(image_id) => {
             holders::check_deletion(pool, name, Action::DeleteVolume).await?;
             move_to_trash(pool, name, &image_id).await

@@ -17,6 +17,7 @@ pub mod holders;
 pub mod hosts;
 pub mod identity;
 pub mod intake;
+mod lookup;
 pub mod manage;
 mod mkfs;
 pub mod moves;
@@ -37,7 +38,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use types::pool::flag;
-use types::rbd::{protection, snap_ns};
+use types::rbd::protection;
 use types::{Errno, SnapId};
 
 /// Bytes of a GiB.
@@ -167,6 +168,11 @@ async fn id<R: Host>(pool: &Pool<R>, name: &str) -> Result<Option<String>, Errno
     }
 }
 
+/// The same for a disk's own name, which a migration may have taken for a while.
+async fn find_id<R: Host>(pool: &Pool<R>, name: &str) -> Result<Option<String>, Fail> {
+    lookup::find(pool, name, async || id(pool, name).await?.ok_or(Errno::ENOENT)).await
+}
+
 /// The image that [`overwrite`] fills beside a disk. A disk has one job at a time, so one name serves, and
 /// a successor finds the staging image by it.
 fn staging_name(name: &str) -> String {
@@ -186,7 +192,7 @@ pub async fn build<R: Host>(
 ) -> Result<(), Fail> {
     let new = unfinished_name(name);
     discard(pool, &new).await?;
-    if id(pool, name).await.at(name)?.is_some() {
+    if find_id(pool, name).await?.is_some() {
         return Ok(());
     }
 
@@ -215,28 +221,34 @@ pub async fn replace(
 
 /// Opens an image to change it. Whoever opens one closes it.
 pub async fn open<R: Host>(pool: &Pool<R>, name: &str) -> Result<Image<R>, Fail> {
-    match Image::open(pool, name, &Open::default()).await {
-        Err(Errno::ENOENT) => Err(Fail::never(format!("image {name} is not there"))),
-        image => image.at(name),
-    }
+    lookup::require(pool, name, async || Image::open(pool, name, &Open::default()).await).await
+}
+
+/// The same for an image that may be gone.
+async fn open_if_exists<R: Host>(pool: &Pool<R>, name: &str) -> Result<Option<Image<R>>, Fail> {
+    lookup::find(pool, name, async || Image::open(pool, name, &Open::default()).await).await
+}
+
+async fn header_of<R: Host>(pool: &Pool<R>, name: &str) -> Result<Header, Errno> {
+    Header::load(pool, &directory::id_of(pool, name).await?, true).await
 }
 
 /// An image's header. Unlike [`open`], this works for an image that cannot be written.
 async fn load_header<R: Host>(pool: &Pool<R>, name: &str) -> Result<Header, Fail> {
-    let load = async { Header::load(pool, &directory::id_of(pool, name).await?, true).await };
-    match load.await {
-        Err(Errno::ENOENT) => Err(Fail::never(format!("image {name} is not there"))),
-        header => header.at(name),
-    }
+    lookup::require(pool, name, async || header_of(pool, name).await).await
+}
+
+/// False also without the image.
+async fn has_snap<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<bool, Fail> {
+    let look = async || header_of(pool, name).await?.user_snap(snap).map(drop);
+    Ok(lookup::find(pool, name, look).await?.is_some())
 }
 
 /// Opens a snapshot to read it.
 pub async fn open_at<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<Image<R>, Fail> {
     let how = Open { snap: Some(snap.to_owned()), read_only: true, ..Open::default() };
-    match Image::open(pool, name, &how).await {
-        Err(Errno::ENOENT) => Err(Fail::never(format!("image {name} has no snapshot {snap}"))),
-        image => image.at(name),
-    }
+    let image = lookup::find(pool, name, async || Image::open(pool, name, &how).await).await?;
+    image.ok_or_else(|| Fail::never(format!("image {name} has no snapshot {snap}")))
 }
 
 /// Fails if the snapshot that an image is open at has been removed since. Its reader got zeros, and no error.
@@ -246,15 +258,12 @@ async fn check_snap_remains<R: Host>(image: &Image<R>) -> Result<(), Fail> {
     }
 
     let name = image.name();
-    let remains = match Header::load(image.pool(), image.id(), true).await {
-        Err(Errno::ENOENT) => false,
-        header => header.at(&name)?.snap(image.snap()).is_ok_and(|s| s.info.namespace.kind == snap_ns::USER),
-    };
-    // The next attempt opens it by its name, which may belong to a restored volume by now.
-    if remains {
-        Ok(())
-    } else {
-        Err(Fail::later(format!("the snapshot of {name} was removed while it was read")))
+    match image.check_remains().await {
+        // The next attempt opens it by its name, which may belong to a restored volume by now.
+        Err(Errno::ENOENT) => {
+            Err(Fail::later(format!("the snapshot of {name} was removed while it was read")))
+        }
+        checked => checked.at(&name),
     }
 }
 
@@ -308,6 +317,12 @@ pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fa
         Err(Errno::ENOENT) | Ok(()) => Ok(()),
         Err(e) => Err(e).at(name),
     }
+}
+
+/// The same by the image's name. Without its image there is no snapshot.
+async fn remove_snap_of<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<(), Fail> {
+    let Some(image) = open_if_exists(pool, name).await? else { return Ok(()) };
+    with(image, async |image: &Image<R>| remove_snap(image, snap).await).await
 }
 
 /// Removes an image, and what [`build`] or [`overwrite`] may have left of it. Its clones stay whole.

@@ -5,7 +5,7 @@ use super::fence::check_closed;
 use super::holders::{self, Action};
 use super::unpack::{PIECE, changed};
 use super::volumes::{NewImage, change, share, snap_name, take};
-use super::{At, Fail, Stop, backups, build, check_snap_remains, open_at, with};
+use super::{At, Fail, Stop, backups, build, check_snap_remains, lookup, open_at, with};
 use cloud_core::storage::Layout;
 use cloud_core::volume::{CopyPurpose, is_internal_snapshot};
 use host_state::disk_copy::{PIVOTED, REFUSED, mark_xattr};
@@ -56,10 +56,8 @@ async fn check_holders<R: Host>(
 }
 
 async fn open_to_read<R: Host>(pool: &Pool<R>, name: &str) -> Result<Image<R>, Fail> {
-    match Image::open(pool, name, &Open { read_only: true, ..Open::default() }).await {
-        Err(Errno::ENOENT) => Err(Fail::never(format!("image {name} is not there"))),
-        image => image.at(name),
-    }
+    let how = Open { read_only: true, ..Open::default() };
+    lookup::require(pool, name, async || Image::open(pool, name, &how).await).await
 }
 
 /// The snapshots of an image that will be discarded, oldest first. Fails for one that has none of these ids.

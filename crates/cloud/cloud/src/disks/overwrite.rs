@@ -7,7 +7,7 @@
 
 use super::holders::{self, Action};
 use super::volumes::change;
-use super::{At, CLONE_SNAP, DELETED, Fail, discard, forced, id, remove_snap, staging_name};
+use super::{At, CLONE_SNAP, DELETED, Fail, discard, forced, id, lookup, remove_snap, staging_name};
 use backup::StagingImage;
 use backup::partial_copy::{self, Content};
 use backup::replace::{self, Former};
@@ -35,8 +35,7 @@ fn failure(error: replace::Error, name: &str) -> Result<(), Fail> {
 }
 
 async fn find(pool: &Pool<Local>, name: &str) -> Result<Former, Fail> {
-    let former = Former::find(pool, name).await.at(name)?;
-    former.ok_or_else(|| Fail::never(format!("image {name} is not there")))
+    lookup::require(pool, name, async || Former::find(pool, name).await?.ok_or(Errno::ENOENT)).await
 }
 
 /// Fails while others use a disk that is to be overwritten in place.
@@ -103,7 +102,7 @@ pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
                 let aborted = abort_copy(&forced(pool), name, &staging_id).await;
                 with_warning(pool, name, &staging_id, aborted).await?;
             }
-            Err(Errno::ENOENT) => {}
+            Err(Errno::ENOENT) => lookup::check_not_away(pool, name).await?,
             Err(e) => return Err(e).at(name),
         }
     }

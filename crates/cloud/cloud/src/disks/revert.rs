@@ -6,7 +6,7 @@
 use super::holders::Action;
 use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
-use super::{At, Fail, GIB, ensure_snap, forced, load_header, remove_snap};
+use super::{At, Fail, GIB, ensure_snap, forced, has_snap, load_header, remove_snap};
 use cloud_core::volume::image_bytes;
 use rados::Local;
 use rados_core::Pool;
@@ -27,7 +27,7 @@ pub async fn revert(
     const WHAT: &str = "going back to the snapshot";
 
     let snapshot = snap_name(snapshot);
-    if !has_snapshot(pool, volume, &snapshot).await? {
+    if !has_snap(pool, volume, &snapshot).await? {
         undo(pool, volume, undo_snapshot).await?;
         return Err(Fail::never(format!("image {volume} has no snapshot {snapshot}")));
     }
@@ -62,7 +62,7 @@ pub async fn undo(pool: &Pool<Local>, volume: &str, undo_snapshot: &str) -> Resu
     // The volume stays blocked while its image is away, since that may return half written.
     let advise = |fail: Fail| if fail.again { fail } else { Fail::never(format!("{}. {IF_LOST}", fail.why)) };
     let header = load_header(pool, volume).await.map_err(advise)?;
-    if header.user_snap(undo_snapshot).is_ok() {
+    if has_snap(pool, volume, undo_snapshot).await? {
         check_free(pool, volume, Action::RevertVolume).await?;
         let roll_back = async |image: &Image<Local>| {
             image.snap_rollback(undo_snapshot, |_, _| ()).await.at("bringing the former content back")
@@ -74,8 +74,4 @@ pub async fn undo(pool: &Pool<Local>, volume: &str, undo_snapshot: &str) -> Resu
     }
 
     change(pool, volume, async |image: &Image<Local>| remove_snap(image, undo_snapshot).await).await
-}
-
-async fn has_snapshot(pool: &Pool<Local>, volume: &str, snapshot: &str) -> Result<bool, Fail> {
-    Ok(load_header(pool, volume).await?.user_snap(snapshot).is_ok())
 }

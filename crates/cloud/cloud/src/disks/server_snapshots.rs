@@ -6,7 +6,7 @@
 use super::holders::Action;
 use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
-use super::{At, Fail, Stop, open, remove_snap, with};
+use super::{At, Fail, Stop, open, remove_snap, remove_snap_of, with};
 use cloud_core::compute::UNDO_SNAPSHOT;
 use cloud_core::volume::{SnapshotJob, SnapshotStage};
 use rados::Local;
@@ -94,18 +94,10 @@ async fn take_together(disks: &[Disk], images: &[Image<Local>], new: &str) -> Re
 }
 
 async fn remove(disk: &Disk, snapshots: &[&str]) -> Result<(), Fail> {
-    let remove_all = async |image: &Image<Local>| {
-        for snapshot in snapshots {
-            remove_snap(image, snapshot).await?;
-        }
-        Ok(())
-    };
-
-    match change(&disk.pool, &disk.image, remove_all).await {
-        // Without its image there is no snapshot.
-        Err(Fail { again: false, .. }) => Ok(()),
-        removed => removed,
+    for snapshot in snapshots {
+        remove_snap_of(&disk.pool, &disk.image, snapshot).await?;
     }
+    Ok(())
 }
 
 fn size_at(image: &Image<Local>, snapshot: &str) -> Result<u64, Fail> {

@@ -3,15 +3,14 @@
 use super::holders::{self, Action};
 use super::overwrite::rebuild;
 use super::volumes::{NewImage, snap_name};
-use super::{At, Fail, Stop, build, ensure_snap, mkfs, open, remove, remove_snap, with};
+use super::{At, Fail, Stop, build, ensure_snap, mkfs, open, remove, remove_snap, remove_snap_of, with};
 use cloud_core::Timestamp;
 use cloud_core::compute::{BEFORE_RESIZE, DiskJob, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
 use rados::Local;
 use rados_core::{Host, Pool};
-use rbd_core::{Image, Open, directory};
+use rbd_core::{Image, directory};
 use runtime::System;
-use types::Errno;
 
 /// Does what a server waits for. New disks may be made of `images`.
 pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) -> Result<(), Fail> {
@@ -33,14 +32,8 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
             let go_back = async |disk: &Image<Local>| go_back(disk, &name, not_before).await;
             with(open(&vms, &name).await?, go_back).await
         }
-        DiskJob::Forget { name } => match Image::open(&vms, &name, &Open::default()).await {
-            // A rebuild that has failed may have left no disk.
-            Err(Errno::ENOENT) => Ok(()),
-            disk => {
-                with(disk.at(&name)?, async |disk: &Image<Local>| remove_snap(disk, BEFORE_RESIZE).await)
-                    .await
-            }
-        },
+        // A rebuild that has failed may have left no disk.
+        DiskJob::Forget { name } => remove_snap_of(&vms, &name, BEFORE_RESIZE).await,
         DiskJob::Fence(_) | DiskJob::AwaitClosed { .. } | DiskJob::Snapshot(_) => {
             unreachable!("its images are in several pools, so `job_runner` opens them")
         }

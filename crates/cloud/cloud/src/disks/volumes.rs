@@ -4,7 +4,8 @@ use super::holders::Action;
 use super::overwrite::refill;
 use super::unpack::{PIECE, Zeros, changed, unpack};
 use super::{
-    At, CLONE_SNAP, Fail, Stop, build, defaults, encryption, load_header, open, open_at, remove_snap, with,
+    At, CLONE_SNAP, Fail, Stop, build, defaults, encryption, load_header, open, open_at, remove_snap,
+    remove_snap_of, with,
 };
 use cloud_core::storage::Layout;
 use cloud_core::volume::{Content, VolumeKey};
@@ -286,11 +287,5 @@ pub async fn snapshot<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> 
 
 /// Removes a snapshot. Volumes that were made of it keep what they share.
 pub async fn unsnapshot<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
-    let gone =
-        change(pool, volume, async |image: &Image<R>| remove_snap(image, &snap_name(snapshot)).await).await;
-    match gone {
-        // (Without its volume there is no snapshot.)
-        Err(Fail { again: false, .. }) => Ok(()),
-        gone => gone,
-    }
+    remove_snap_of(pool, volume, &snap_name(snapshot)).await
 }
