@@ -2,6 +2,7 @@
 
 import errno
 import re
+import socket
 import tarfile
 from pathlib import Path
 
@@ -126,6 +127,12 @@ def test_an_export_is_added_narrowed_moved_and_removed(cluster, nfs):
     nfs.ok("export rm", pseudo_path="/deep/er")
     assert read("/deep/er/file") is None
     loligo_refuses(2, "failed to find", "ceph auth get", FIRST_USER)
+
+
+def test_ganesha_listens_at_no_other_address_on_a_host_without_ipv6(nfs):
+    socket.create_connection(("127.0.0.1", 2049)).close()
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(("127.0.0.2", 2049))
 
 
 def test_odd_paths_stay_text_and_an_export_that_ganesha_refuses_stays_closed(nfs):

@@ -38,8 +38,15 @@ pub struct Record {
     pub epoch: u32,
     /// The addresses of the last Ganesha's CephFS sessions, which the next holder blocklists.
     pub sessions: Vec<String>,
+    /// Ganesha's node id, which names its list of the clients that may reclaim. 0 below format level 5.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub node: u32,
     /// Why exports are not served.
     pub problems: Vec<String>,
+}
+
+fn is_zero(node: &u32) -> bool {
+    *node == 0
 }
 
 impl Record {
@@ -50,6 +57,7 @@ impl Record {
             holder: Some(holder),
             epoch: unix_seconds.max(self.epoch.saturating_add(1)),
             sessions: self.sessions.clone(),
+            node: self.node,
             problems: Vec::new(),
         }
     }

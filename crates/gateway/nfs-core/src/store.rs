@@ -7,6 +7,7 @@
 //! | `userconf-nfs.ID` | the text of `cluster config set` |
 //! | `loligo-lease` | a [`Record`] |
 //! | `loligo-daemons` | in its omap, the id of each host's daemon |
+//! | `nodeN_recov` | in its omap, Ganesha's list of the clients that may reclaim |
 //!
 //! The first three are stock's. The [`Endpoint`], which stock leaves to its orchestrator, is an xattr of the
 //! first.
@@ -110,6 +111,10 @@ pub(crate) fn export_object(id: u16) -> String {
 /// The reverse of [`export_object`].
 pub(crate) fn export_id(object: &str) -> Option<u16> {
     object.strip_prefix(EXPORT)?.parse::<u16>().ok().filter(|id| export_object(*id) == object)
+}
+
+fn client_list(node: u32) -> String {
+    format!("node{node}_recov")
 }
 
 fn json_bytes(value: &impl Serialize) -> Bytes {
@@ -351,6 +356,20 @@ impl<R: Rados> Store<R> {
         let epoch = record.epoch.to_string();
         let op = Op::write().assert_exists().cmp_xattr(EPOCH_XATTR, Cmp::Eq, epoch.as_bytes());
         self.change(LEASE, op.write_full(json_bytes(record))).await
+    }
+
+    /// Gives the Ganesha with the node id `to` the list of clients of another.
+    pub async fn copy_client_list(&self, from: u32, to: u32) -> Result<()> {
+        let source = client_list(from);
+        let clients = match self.pool.omap(source.clone(), b"").await {
+            Err(Errno::ENOENT) => return Ok(()),
+            clients => clients.map_err(at(&source))?,
+        };
+        self.change(&client_list(to), Op::write().create(true).omap_set(&clients)).await
+    }
+
+    pub async fn remove_client_list(&self, node: u32) -> Result<()> {
+        self.remove(&client_list(node)).await
     }
 
     /// Says that this client is the daemon of a host.

@@ -1,6 +1,7 @@
 //! [`Ganesha`]: one process of `ganesha.nfsd`. It dies with the daemon, and logs into the daemon's log.
 
 use crate::folder::Folder;
+use crate::ipv6;
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process, set_parent_process_death_signal};
 use std::io::{self, BufRead, BufReader};
@@ -71,7 +72,7 @@ pub struct Ganesha {
 
 impl Ganesha {
     /// It must be called on the main thread: the child dies when the calling thread ends.
-    pub fn spawn(folder: &Folder, epoch: u32) -> anyhow::Result<Ganesha> {
+    pub fn spawn(folder: &Folder, epoch: u32, node: u32, uses_ipv6: bool) -> anyhow::Result<Ganesha> {
         let mut command = Command::new(PROGRAM);
         command.args([
             "-F",
@@ -83,6 +84,8 @@ impl Ganesha {
             "ganesha.pid",
             "-E",
             &epoch.to_string(),
+            "-I",
+            &node.to_string(),
         ]);
         command.arg("-f").arg(folder.ganesha_conf());
         command.current_dir(&folder.path).env_remove("CEPH_ARGS").process_group(0);
@@ -93,6 +96,10 @@ impl Ganesha {
             // The daemon's right to change addresses is not for the process that clients talk to.
             // SAFETY: this call takes no pointer.
             unsafe { libc::prctl(libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_CLEAR_ALL, 0_u64, 0_u64, 0_u64) };
+            if !uses_ipv6 {
+                ipv6::refuse_sockets();
+            }
+
             set_parent_process_death_signal(Some(Signal::KILL))?;
             if getppid() == Some(daemon) { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
         };

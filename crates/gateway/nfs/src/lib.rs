@@ -9,6 +9,7 @@ mod daemon;
 mod exports;
 mod folder;
 mod ganesha;
+mod ipv6;
 mod serve;
 mod sessions;
 mod tenure;

@@ -8,10 +8,11 @@ use crate::tenure::{self, Claim, End};
 use anyhow::{Context, ensure};
 use cmdline::CephArgs;
 use hostnet::{HeldIp, VirtualIp, VirtualIpError};
+use levels::{Level, StorageLevel};
 use nfs_core::Store;
-use nfs_core::lease::{Holder, Standby, Tenure};
+use nfs_core::lease::{Holder, Record, Standby, Tenure};
 use nfs_core::store::{Endpoint, WATCH_TIMEOUT, daemon_user};
-use rados::{Local, Rados, WatchEvent};
+use rados::{Local, Rados, WatchEvent, monitors};
 use runtime::Service;
 use std::pin::pin;
 use std::time::Duration;
@@ -146,6 +147,35 @@ async fn contend(daemon: &Daemon, pause: Duration) -> anyhow::Result<Claim> {
     }
 }
 
+/// The node id for the next Ganesha.
+///
+/// A silent holder's Ganesha may only be frozen. It does not tell the address by which it writes its list of
+/// clients, so that cannot be blocklisted. Its successor gets a copy of the list under another id.
+async fn next_node(store: &Store<Local>, record: &Record) -> u32 {
+    if record.holder.is_none() {
+        return record.node;
+    }
+
+    let rados = &store.pool.rados;
+    let command = r#"{"prefix": "format-level status", "format": "json"}"#;
+    let answer = monitors::command(rados, command, Default::default()).await;
+    let status = serde_json::from_slice::<levels::Status>(&answer.output);
+    if !status.is_ok_and(|status| status.in_use >= StorageLevel::V5.number()) {
+        return record.node;
+    }
+
+    // Ganesha reads it as a signed number of 32 bits.
+    let node = (rados.random() >> 33) as u32;
+    match store.copy_client_list(record.node, node).await {
+        Ok(()) => node,
+        // A full cluster must not prevent a failover.
+        Err((_, why)) => {
+            tracing::warn!("the former Ganesha can still change the list of clients: {why}");
+            record.node
+        }
+    }
+}
+
 async fn try_claim(daemon: &Daemon, standby: &mut Standby) -> anyhow::Result<Option<Claim>> {
     let store = &daemon.store;
     let (version, record) = store.lease().await.map_err(failed)?.with_context(|| daemon.no_cluster())?;
@@ -163,9 +193,18 @@ async fn try_claim(daemon: &Daemon, standby: &mut Standby) -> anyhow::Result<Opt
     }
 
     let holder = Holder { host: daemon.host.clone(), id: store.pool.rados.global_id(), address };
-    let claimed = record.claimed_by(holder, store.pool.rados.now().sec);
+    let node = next_node(store, &record).await;
+    let claimed = Record { node, ..record.claimed_by(holder, store.pool.rados.now().sec) };
     let sent = daemon.now();
-    if !store.claim(version, &claimed).await.map_err(failed)? {
+    let has_won = store.claim(version, &claimed).await.map_err(failed)?;
+
+    if node != record.node {
+        // It runs beside the tenure, whose time has begun. A list that stays does no harm.
+        let unused = if has_won { record.node } else { node };
+        let store = store.clone();
+        spawn_local(async move { store.remove_client_list(unused).await });
+    }
+    if !has_won {
         return Ok(None);
     }
 

@@ -34,10 +34,13 @@ async fn status(socket: &Path) -> io::Result<Option<Session>> {
 
     let status: Value = serde_json::from_slice(&answer).unwrap_or_default();
     let found = status["metadata"]["entity_id"].as_str().zip(status["addr_str"].as_str());
-    Ok(found.map(|(user, address)| Session {
+    let session = found.map(|(user, address)| Session {
         user: user.to_owned(),
         address: address.trim_start_matches("v1:").trim_start_matches("v2:").to_owned(),
-    }))
+    });
+
+    // A client that is still logging in has no address that the blocklist would take.
+    Ok(session.filter(|session| fence::parse_entry(&session.address).is_some()))
 }
 
 /// Asks each admin socket in a folder.

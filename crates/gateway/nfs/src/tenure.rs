@@ -3,8 +3,8 @@
 use crate::daemon::{Changes, Daemon, failed};
 use crate::exports::Served;
 use crate::ganesha::{self, Ganesha};
-use crate::sessions;
 use crate::watchdog::Watchdog;
+use crate::{ipv6, sessions};
 use anyhow::{Context, ensure};
 use hostnet::HeldIp;
 use nfs_core::lease::{RENEW, Record, Tenure};
@@ -13,10 +13,12 @@ use serde_json::{Value, json};
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Between two renewals of the address.
 const ADDRESS_RENEW: Duration = Duration::from_millis(500);
+/// A start that has mounted no further export for so long waits for an MDS.
+const START_STALL: Duration = Duration::from_secs(20);
 /// What Ganesha gets for an orderly end.
 const STOP_PATIENCE: Duration = Duration::from_secs(3);
 /// For the release of the lease. Without it, a standby waits for the lease to run out.
@@ -101,6 +103,32 @@ impl Holding<'_> {
         Ok(Vec::from_iter(map["mons"].as_array().into_iter().flatten().map(addrs)).join(","))
     }
 
+    /// Notes the sessions of a starting Ganesha, and fails when it stands still.
+    ///
+    /// Its grace period runs from before it mounts its exports. If it went on after a long wait, clients
+    /// would have no time left to reclaim their locks.
+    async fn watch_start(&self) -> anyhow::Result<()> {
+        let mut progress = Instant::now();
+        loop {
+            sleep(RENEW).await;
+
+            let sessions = sessions::list(&self.daemon.folder.sockets()).await?;
+            let mut record = self.record.borrow_mut();
+            for session in sessions {
+                if !record.sessions.contains(&session.address) {
+                    record.sessions.push(session.address);
+                    progress = Instant::now();
+                }
+            }
+
+            ensure!(
+                progress.elapsed() < START_STALL,
+                "Ganesha cannot mount an export: see `ceph fs status`. It starts anew, so that clients get \
+                 their grace period"
+            );
+        }
+    }
+
     /// Returns when a change needs a new Ganesha.
     async fn serve(
         &self,
@@ -112,18 +140,23 @@ impl Holding<'_> {
         let former = self.record.borrow().sessions.clone();
         sessions::fence(&daemon.store.pool.rados, &former).await?;
 
-        daemon.folder.prepare(&daemon.conf, &self.mon_host().await?)?;
+        let mon_host = self.mon_host().await?;
+        daemon.folder.prepare(&daemon.conf, &mon_host)?;
         let mut served = Served::prepare(daemon, &self.record, self.address).await?;
 
         // Ganesha listens at this address alone, so that must come first.
         if let Some(ip) = ip {
             self.renew_address(ip).await?;
         }
-        let epoch = self.record.borrow().epoch;
-        let ganesha = ganesha.insert(Ganesha::spawn(&daemon.folder, epoch)?);
+        let Record { epoch, node, .. } = *self.record.borrow();
+        let uses_ipv6 = ipv6::is_configured() || mon_host.contains("[::1]");
+        let ganesha = ganesha.insert(Ganesha::spawn(&daemon.folder, epoch, node, uses_ipv6)?);
 
         let run = async {
-            ganesha.started().await?;
+            tokio::select! {
+                started = ganesha.started() => started?,
+                stalled = self.watch_start() => stalled?,
+            }
             served.inspect().await?;
             tracing::info!("this host serves at {}", self.address);
             tokio::select! {
@@ -148,7 +181,8 @@ impl Holding<'_> {
             sessions::fence(&store.pool.rados, &record.sessions).await?;
         }
 
-        store.rewrite_lease(&Record { epoch: record.epoch, ..Record::default() }).await.map_err(failed)
+        let released = Record { epoch: record.epoch, node: record.node, ..Record::default() };
+        store.rewrite_lease(&released).await.map_err(failed)
     }
 }
 
