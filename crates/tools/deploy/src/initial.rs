@@ -176,8 +176,7 @@ pub(crate) fn create(resource: &Resource) -> anyhow::Result<()> {
         }
     };
 
-    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    tokio::task::LocalSet::new().block_on(&rt, work).map_err(|e| {
+    crate::block_on(work).map_err(|e| {
         let next = "mend that and apply again, or take it out of [initial]; the hosts are ready";
         Failure::new(format!("cannot create {resource}: {e:#}"), next).into()
     })

@@ -28,8 +28,7 @@ async fn replace(api: &Api, desired: &VlanRanges) -> anyhow::Result<()> {
 /// Does so with the working folder's login.
 pub(crate) fn apply(desired: &VlanRanges) -> anyhow::Result<()> {
     let work = async { replace(&Openrc::read(Path::new(files::OPENRC))?.open().await?, desired).await };
-    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    tokio::task::LocalSet::new().block_on(&rt, work).map_err(|e| {
+    crate::block_on(work).map_err(|e| {
         let next = "mend that and apply again, or take [vlan_ranges] out; the hosts are ready";
         Failure::new(format!("cannot set the VLAN ranges: {e:#}"), next).into()
     })

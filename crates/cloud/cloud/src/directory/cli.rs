@@ -62,7 +62,7 @@ fn read_options(file: &Path) -> anyhow::Result<Options> {
 }
 
 fn print(reports: &[Report], output: Output) -> anyhow::Result<()> {
-    for Report { domain, users, groups, servers, warnings } in reports {
+    for Report { domain, users, groups, servers, warnings, .. } in reports {
         warnings.iter().for_each(|warning| eprintln!("warning: {domain}: {warning}"));
         output.line(&format!("{domain}: {users} users and {groups} groups from {}", servers.join(", ")))?;
     }

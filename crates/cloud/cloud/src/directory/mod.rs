@@ -23,6 +23,7 @@ use ldap_core::{Listing, Options, Settings};
 use runtime::spawn_local;
 use serde::{Deserialize, Serialize};
 use servers::Servers;
+use sha2::{Digest, Sha256};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -57,8 +58,19 @@ pub struct Report {
     pub users: usize,
     pub groups: usize,
     pub servers: Vec<String>,
+    /// Of its options but the password. `deploy apply` tells a change by it.
+    #[serde(default)]
+    pub digest: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+fn digest(options: &Options) -> String {
+    let mut hash = Sha256::new();
+    for (key, value) in options.0.iter().filter(|(key, _)| *key != ldap_core::PASSWORD) {
+        hash.update(format!("{key}={value}\n"));
+    }
+    HEXLOWER.encode(&hash.finalize()[..8])
 }
 
 /// What a read that has succeeded has to say.
@@ -326,6 +338,7 @@ impl Directories {
                 users: all.mirrored_in(domain, MirroredKind::User).count(),
                 groups: all.mirrored_in(domain, MirroredKind::Group).count(),
                 servers: settings.servers.into_iter().map(|address| address.url).collect(),
+                digest: digest(options),
                 warnings: [findings.down.as_slice(), &findings.skipped].concat(),
             })
         };

@@ -180,8 +180,7 @@ fn as_admin<T>(
     work: impl AsyncFnOnce(Api) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let openrc = in_memory(openrc)?;
-    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    tokio::task::LocalSet::new().block_on(&rt, async {
+    crate::block_on(async {
         let api = Api::log_in(at, openrc.path()).await;
         work(api.context("the working folder's openrc does not log in")?).await
     })

@@ -62,19 +62,19 @@ pub fn reserve(all: &[Reservation]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn report() -> anyhow::Result<CpuReport> {
+pub fn cpu_report() -> anyhow::Result<CpuReport> {
     Ok(serde_json::from_str(&query(&["cpu", "show", "--json"])?)?)
 }
 
 /// Sets the file's model, if it has one, and tells what the processors of these hosts call for.
 pub fn choose_cpu(choice: Option<&CpuChoice>, hosts: &[String]) -> anyhow::Result<()> {
-    match report() {
+    match cpu_report() {
         Err(e) if needs_upgrade(&e) => return choice.map_or(Ok(()), |_| Err(upgrade_first("CPU models"))),
         other => drop(other?),
     }
 
     let reported = wait(TIMEOUT, || {
-        let late: Vec<String> = report()?.unreported.into_iter().filter(|h| hosts.contains(h)).collect();
+        let late: Vec<String> = cpu_report()?.unreported.into_iter().filter(|h| hosts.contains(h)).collect();
         ensure!(late.is_empty(), "no processor is reported by {}", late.join(", "));
         Ok(())
     });
@@ -90,7 +90,7 @@ pub fn choose_cpu(choice: Option<&CpuChoice>, hosts: &[String]) -> anyhow::Resul
         run_at_member(&words)?;
     }
 
-    for (is_warning, line) in advice(&report()?, choice.is_some()) {
+    for (is_warning, line) in advice(&cpu_report()?, choice.is_some()) {
         say(if is_warning { Level::Warning } else { Level::Info }, &line);
     }
 

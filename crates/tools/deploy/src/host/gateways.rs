@@ -12,7 +12,7 @@ use std::os::unix::fs::DirBuilderExt;
 
 /// The pool of exports, as `loligo iscsi` has it by default. It holds one object, and one for each gateway.
 const POOL: &str = "iscsi";
-const CEPH_USER: &str = "client.iscsi";
+pub const ISCSI_USER: &str = "client.iscsi";
 const S3_METRICS_PORT: u16 = 9284;
 
 pub fn make_iscsi_user(image_pools: &[String]) -> anyhow::Result<Files> {
@@ -23,9 +23,9 @@ pub fn make_iscsi_user(image_pools: &[String]) -> anyhow::Result<Files> {
     let pools = [POOL].into_iter().chain(image_pools.iter().map(String::as_str));
     let osd = pools.map(|pool| format!("profile rbd pool={pool}")).collect::<Vec<_>>().join(", ");
     let caps = ["mon", "profile rbd", "osd", &osd];
-    ceph.keyring(CEPH_USER, &caps)?;
-    ceph.run(&[&["auth", "caps", CEPH_USER], &caps[..]].concat())?;
-    Ok([(files::ISCSI.to_owned(), ceph.keyring(CEPH_USER, &caps)?)].into())
+    ceph.keyring(ISCSI_USER, &caps)?;
+    ceph.run(&[&["auth", "caps", ISCSI_USER], &caps[..]].concat())?;
+    Ok([(files::ISCSI.to_owned(), ceph.keyring(ISCSI_USER, &caps)?)].into())
 }
 
 pub fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> {

@@ -40,6 +40,7 @@ mod smartctl;
 mod steward;
 mod system;
 mod takeover;
+mod undone;
 mod units;
 mod zap;
 
@@ -85,6 +86,12 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
     let is_urgent = matches!(step, Step::Halt(_) | Step::HaltGuests(_) | Step::PowerOff);
     let _turn = if is_urgent { None } else { Some(system::take_turn()?) };
 
+    let given = undone::watch(step, files, || carry_out(step, files))?;
+    system::sync()?;
+    Ok(given)
+}
+
+fn carry_out(step: &Step, files: &Files) -> anyhow::Result<Files> {
     let file = |name: &str| files.get(name).with_context(|| format!("{name} was not sent"));
     let mut given = Files::new();
     match step {
@@ -200,6 +207,5 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::FinalizeCloud => members::operate(&["finalize"])?,
     }
 
-    system::sync()?;
     Ok(given)
 }

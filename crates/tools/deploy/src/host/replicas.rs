@@ -7,7 +7,7 @@ use deploy_core::facts::SINGLE_HOST_RULE;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
-const DEFAULT_RULE: &str = "replicated_rule";
+pub const DEFAULT_RULE: &str = "replicated_rule";
 /// The rule of new pools; -1 takes the first.
 const RULE_OPTION: &str = "osd_pool_default_crush_rule";
 
@@ -42,6 +42,12 @@ fn pools_with(ceph: &Ceph, rule: Option<i32>) -> anyhow::Result<Vec<Pool>> {
     let mut pools: Vec<Pool> = serde_json::from_value(ceph.json(&["osd", "dump"])?["pools"].take())?;
     pools.retain(|pool| Some(pool.crush_rule) == rule);
     Ok(pools)
+}
+
+/// The names of the pools with a rule.
+pub fn pool_names(ceph: &Ceph, rule: &str) -> anyhow::Result<Vec<String>> {
+    let pools = pools_with(ceph, rule_id(ceph, rule)?)?;
+    Ok(pools.into_iter().map(|pool| pool.pool_name).collect())
 }
 
 fn rule_of_new_pools(ceph: &Ceph) -> anyhow::Result<i32> {

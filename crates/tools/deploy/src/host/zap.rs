@@ -141,8 +141,8 @@ fn destroy(path_info: &PathInfo) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Each device once, whatever its names. A disk comes after its partitions, and those after the volumes on them,
-/// since what lies on a device vanishes when that is wiped.
+/// Each device once, whatever its names. A disk comes after its partitions, and those after the volumes on
+/// them, since what lies on a device vanishes when that is wiped.
 fn in_order(mut paths: Vec<PathInfo>) -> Vec<PathInfo> {
     let mut seen = BTreeSet::new();
     paths.retain(|path| seen.insert(path.real.clone()));

@@ -25,8 +25,8 @@ fn devices(flavor: &Flavor) -> Option<&str> {
     flavor.extra_specs.get(PCI_ALIAS).map(|value| value.trim()).filter(|value| !value.is_empty())
 }
 
-/// Those that the project may use, the smallest first. Those with devices come last, since a form begins at the
-/// first, and a drive that was taken by mistake needs cleaning.
+/// Those that the project may use, the smallest first. Those with devices come last, since a form begins
+/// at the first, and a drive that was taken by mistake needs cleaning.
 pub(super) async fn offered(s: &Session) -> Result<Vec<Flavor>, Fault> {
     let mut flavors = s.api.list::<Flavor>(&[]).await?;
     flavors.sort_by_key(|flavor| (devices(flavor).is_some(), flavor.ram_mib, flavor.vcpus, flavor.disk_gib));
@@ -50,7 +50,7 @@ pub(super) fn field(flavors: &[Flavor]) -> Field {
     Field::select("flavor", "Flavor", choices(flavors)).hint(hint)
 }
 
-/// It begins at the flavor with a name. If that is private or deleted, it begins at none, and not at the smallest.
+/// It begins at the flavor with a name. If that is private or deleted, the user must choose one.
 pub(super) fn field_at(flavors: &[Flavor], name: &str) -> Field {
     match flavors.iter().find(|flavor| flavor.summary.name == name) {
         Some(present) => field(flavors).value(present.summary.id.as_str()),
