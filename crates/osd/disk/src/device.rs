@@ -140,12 +140,12 @@ impl FileDevice {
     pub fn uncache_superblocks(&self) {
         // The kernel drops only whole folios, and those are as large as a huge page at most.
         let folio_bytes_max = page_bytes() * (page_bytes() / 8);
-        let _ = rustix::fs::fadvise(self.file(Dev::Data), 0, NonZero::new(folio_bytes_max), Advice::DontNeed);
+        self.uncache(Dev::Data, 0, folio_bytes_max);
     }
 
     /// Drops the journal from the page cache. After its replay, each direct write would search those pages.
     pub fn uncache_journal(&self) {
-        let _ = rustix::fs::fadvise(self.file(Dev::Journal), 0, None, Advice::DontNeed);
+        self.uncache(Dev::Journal, 0, self.0.journal_bytes);
     }
 
     /// The size of the data device, if it has grown since the last call.
@@ -177,6 +177,10 @@ impl ReadDevice for FileDevice {
     fn will_need(&self, request: &ReadRequest) {
         let len = NonZero::new(request.len as u64);
         let _ = rustix::fs::fadvise(self.file(request.dev), request.off, len, Advice::WillNeed);
+    }
+
+    fn uncache(&self, dev: Dev, off: u64, len: u64) {
+        let _ = rustix::fs::fadvise(self.file(dev), off, NonZero::new(len), Advice::DontNeed);
     }
 
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {

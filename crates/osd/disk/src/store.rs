@@ -36,7 +36,6 @@ use types::{Fsid, HObject, PoolId};
 pub use crate::lane::WakeHook;
 
 const DB: &str = "block.db";
-const RANDOM: &str = "/dev/urandom";
 
 /// Where a store is and what it may take.
 #[derive(Debug, Clone)]
@@ -130,10 +129,9 @@ fn check_blank(path: &Path) -> Result<(), DiskError> {
 }
 
 /// The sequence of a new store's first journal record.
-fn random_sequence() -> io::Result<u64> {
-    let mut bytes = [0; 8];
-    std::fs::File::open(RANDOM)?.read_exact(&mut bytes)?;
-    Ok((u64::from_le_bytes(bytes) >> 1).max(1))
+fn random_sequence() -> u64 {
+    let random = getrandom::u64().expect("the system has random numbers");
+    (random >> 1).max(1)
 }
 
 /// A mounted store with its threads. Queue, then [`DiskStore::kick`] and [`DiskStore::end_turn`]; when the
@@ -163,6 +161,7 @@ pub struct DiskStore {
     trim_clock: TrimClock,
     /// When [`Store::tick`] is due, which counts seconds.
     next_second: Instant,
+    logged_retries: u64,
 }
 
 impl DiskStore {
@@ -207,8 +206,7 @@ impl DiskStore {
 
         let mut writer =
             Writer::open(&block, &journal, WriteOptions::default()).map_err(io_error("open", &block))?;
-        let first_seq = random_sequence().map_err(io_error("read", Path::new(RANDOM)))?;
-        let batch = store_core::mkfs_with_sequence(uuid, data_bytes, journal_bytes, first_seq);
+        let batch = store_core::mkfs_with_sequence(uuid, data_bytes, journal_bytes, random_sequence());
         writer.run(&batch).map_err(io::Error::other).map_err(io_error("mkfs", &block))?;
         sync_dir(&opts.dir).map_err(io_error("sync", &opts.dir))?;
         let parent = opts.dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -284,6 +282,7 @@ impl DiskStore {
             is_rotational: opts.is_rotational,
             trim_clock: TrimClock::new(opts.trim_interval, Instant::now()),
             next_second: Instant::now(),
+            logged_retries: 0,
         })
     }
 
@@ -472,6 +471,7 @@ impl DiskStore {
             self.store.tick();
             // Not at the mount: the owner loads its own records before its first tick.
             self.dev.end_readahead();
+            self.log_retries();
         }
 
         let counters = self.store.counters();
@@ -490,6 +490,15 @@ impl DiskStore {
         }
         self.kick();
         self.end_turn();
+    }
+
+    /// A retry that succeeds hides a device that may be failing.
+    fn log_retries(&mut self) {
+        let retried_reads = self.store.counters().retried_reads;
+        let new = retried_reads - std::mem::replace(&mut self.logged_retries, retried_reads);
+        if new > 0 {
+            tracing::warn!("{new} reads of the device had failed or brought wrong bytes, and were repeated");
+        }
     }
 
     /// Asks for a checkpoint soon.

@@ -4,7 +4,7 @@ use crate::bitmap::Run;
 use crate::blob::Blob;
 use crate::codec;
 use crate::device::UNIT_BYTES;
-use crate::reader::{ReadError, Source};
+use crate::reader::{ReadError, Source, with_retries};
 use crate::state::State;
 use bytes::Bytes;
 use objstore::StoreError;
@@ -72,6 +72,15 @@ impl State {
     }
 
     fn decompress_into(&mut self, blob: &Blob, source: Source, out: &mut Vec<u8>) -> Result<(), BlobError> {
+        let start = out.len();
+        let read = |source| {
+            out.truncate(start);
+            self.try_decompress(blob, source, out)
+        };
+        with_retries(source, read, |read| *read == Err(BlobError::Damaged))
+    }
+
+    fn try_decompress(&mut self, blob: &Blob, source: Source, out: &mut Vec<u8>) -> Result<(), BlobError> {
         let mut stored = Vec::with_capacity(blob.header.stored_units() as usize * UNIT_BYTES as usize);
         for run in &blob.runs {
             if let Some(bytes) = self.unwritten.get(&run.0) {

@@ -70,6 +70,9 @@ pub trait ReadDevice {
     /// A hint: this will be read soon, together with others.
     fn will_need(&self, _request: &ReadRequest) {}
 
+    /// A hint: the cache may have wrong bytes of this range.
+    fn uncache(&self, _dev: Dev, _off: u64, _len: u64) {}
+
     /// As [`ReadDevice::read_checked`], but it never waits: `None` when a part is not in memory. `out` may
     /// then have grown.
     fn read_cached(

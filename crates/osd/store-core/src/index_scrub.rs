@@ -4,7 +4,7 @@
 //! pages that nobody reads. It keeps its position by key, since checkpoints replace pages meanwhile.
 
 use crate::page::{Page, PageRef, child_index};
-use crate::reader::Source;
+use crate::reader::{Source, with_retries};
 use crate::state::{IndexScrub, State};
 use crate::tree::{MAX_LEVEL, TreeError, descend, load, read_copy};
 use bytes::Bytes;
@@ -82,8 +82,11 @@ impl State {
     }
 
     fn scrub_page(&mut self, page: &PageRef) -> Result<(), TreeError> {
-        let copies: Vec<_> =
-            page.copies().map(|c| (c, read_copy(&mut self.io, page, c, Source::Device))).collect();
+        let read =
+            |source| Vec::from_iter(page.copies().map(|c| (c, read_copy(&mut self.io, page, c, source))));
+        let copies = with_retries(Source::Device, read, |copies| {
+            copies.iter().all(|(_, read)| read.as_ref().is_err_and(TreeError::is_bad_read))
+        });
         if copies.iter().any(|(_, read)| matches!(read, Err(TreeError::NotCached))) {
             return Err(TreeError::NotCached);
         }

@@ -480,6 +480,24 @@ impl<'a> Replay<'a> {
 
     /// The next record's transactions; `None` at the end of the journal.
     pub fn next_record(&mut self) -> Result<Option<Vec<Vec<JournalOp>>>, JournalError> {
+        if let Ok(Some(txns)) = self.take_record() {
+            return Ok(Some(txns));
+        }
+
+        // One wrong read of the last record would pass for a power cut.
+        self.dev.uncache(Dev::Journal, 0, self.size);
+        if let Some(txns) = self.take_record()? {
+            return Ok(Some(txns));
+        }
+
+        match self.later_record()? {
+            Some(later) => Err(JournalError::Lost { seq: self.seq, pos: self.pos, later }),
+            None => Ok(None),
+        }
+    }
+
+    /// Moves behind the next record, if that is whole.
+    fn take_record(&mut self) -> Result<Option<Vec<Vec<JournalOp>>>, JournalError> {
         for (at, skipped) in [(self.pos, 0), (0, self.size - self.pos)] {
             let Some((h, bytes)) = self.whole_record(at, self.seq)? else { continue };
             if h.seq != self.seq {
@@ -494,10 +512,7 @@ impl<'a> Replay<'a> {
             return Ok(Some(txns));
         }
 
-        match self.later_record()? {
-            Some(later) => Err(JournalError::Lost { seq: self.seq, pos: self.pos, later }),
-            None => Ok(None),
-        }
+        Ok(None)
     }
 
     /// True if the ring's first record is too old to have begun the round that has led to `pos`.

@@ -147,6 +147,8 @@ pub struct StoreCounters {
     pub freed_bytes: u64,
     /// Reads since the mount for which the owner's thread waited.
     pub blocking_reads: u64,
+    /// Reads since the mount that repeated one which had failed or brought wrong bytes.
+    pub retried_reads: u64,
     /// Stretches of objects that wait to be tidied.
     pub untidy_stretches: u64,
     /// Bytes of the db device that the store has taken in.
@@ -365,6 +367,7 @@ impl Store {
             delta_log_bytes: s.tree.deltas.segments() * UNIT_BYTES,
             checkpointing: s.checkpoint.is_some(),
             blocking_reads: s.io.blocking_reads,
+            retried_reads: s.io.retried_reads,
             space_map_bytes: s.space.loaded_bytes(),
             untidy_stretches: s.tidy.waiting() as u64,
             db_bytes: s.db.as_ref().map_or(0, |db| db.units() * UNIT_BYTES),

@@ -7,7 +7,7 @@ use crate::crc::{RunCrc, unit_crcs};
 use crate::device::UNIT_BYTES;
 use crate::keys;
 use crate::node::{CHUNK_UNITS, Chunk, UnitLocation};
-use crate::reader::{READ_UNITS_MAX, ReadError};
+use crate::reader::{READ_UNITS_MAX, ReadError, Source, with_retries};
 use crate::state::{State, chunk_of, split_unit};
 use bytes::Bytes;
 use objstore::{StoreError, StoreStatfs};
@@ -222,7 +222,15 @@ impl State {
         match piece {
             Piece::Zeros(count) => out.resize(out.len() + (count * UNIT_BYTES) as usize, 0),
             Piece::Mem(bytes) => out.extend_from_slice(bytes),
-            Piece::Disk(device_unit, crcs) => self.read_units(object_id, unit, *device_unit, crcs, out)?,
+            Piece::Disk(device_unit, crcs) => {
+                let start = out.len();
+                let first = self.io.data_source();
+                let read = |source| {
+                    out.truncate(start);
+                    self.read_units(object_id, unit, *device_unit, crcs, source, out)
+                };
+                with_retries(first, read, |read| matches!(read, Err(StoreError::Corrupt { .. })))?;
+            }
             Piece::Compressed(blob, units) => {
                 self.read_blob(blob, units.clone(), self.io.data_source(), out).map_err(
                     |error| match error {
@@ -255,6 +263,7 @@ impl State {
         unit: u64,
         device_unit: u64,
         crcs: &[u32],
+        source: Source,
         out: &mut Vec<u8>,
     ) -> Result<(), StoreError> {
         let mut verified_units = 0;
@@ -267,7 +276,7 @@ impl State {
         };
 
         let run = (device_unit, crcs.len() as u32);
-        match self.io.read(run, self.io.data_source(), out, &mut verify) {
+        match self.io.read(run, source, out, &mut verify) {
             Ok(true) if verified_units == crcs.len() => Ok(()),
             Ok(_) => Err(self.corrupt(object_id, unit + verified_units as u64)),
             // An unreadable sector costs one object, which the PG can recover. It does not stop the store.

@@ -11,7 +11,7 @@ use crate::bitmap::Run;
 use crate::device::{Dev, DeviceError, IoStep, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES, resolve};
 use crate::extent::{Extent, ExtentReads};
 use bytes::Bytes;
-use objstore::{CollId, Fetch, FetchReads, ReadId};
+use objstore::{CollId, Fetch, FetchReads, ReadId, StoreError};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
@@ -24,6 +24,8 @@ const GAP_UNITS_MAX: u64 = 16;
 const KEPT_UNITS: usize = 64;
 /// Failed requests whose runs are not merged again.
 const FAILED_REQUESTS: usize = 256;
+/// A read that finds damage is repeated so often. There are no more, since a bad sector costs seconds each.
+const RETRIES: u8 = 2;
 
 /// Why a read gave no bytes.
 #[derive(Debug)]
@@ -39,6 +41,28 @@ pub enum Source {
     Any,
     /// The device itself.
     Device,
+    /// The device once more. Each round of [`with_retries`] has buffers of its own.
+    Retry(u8),
+}
+
+/// Runs `read`, and again past all caches while its result is damaged.
+///
+/// A link may fail one command, and kernels under memory pressure have answered reads with zeros. Neither may
+/// cost a unit that is written in part, or stop the store.
+pub fn with_retries<T>(
+    first: Source,
+    mut read: impl FnMut(Source) -> T,
+    is_damaged: impl Fn(&T) -> bool,
+) -> T {
+    let mut result = read(first);
+    for round in 0..RETRIES {
+        if !is_damaged(&result) {
+            break;
+        }
+        result = read(Source::Retry(round));
+    }
+
+    result
 }
 
 struct Buffer {
@@ -75,6 +99,7 @@ pub struct Reader {
     /// Owners of fetches that have ended.
     pub woken: VecDeque<CollId>,
     pub blocking_reads: u64,
+    pub retried_reads: u64,
 }
 
 /// Groups ascending runs into those that one request reads.
@@ -117,6 +142,7 @@ impl Reader {
             requests: VecDeque::new(),
             woken: VecDeque::new(),
             blocking_reads: 0,
+            retried_reads: 0,
         }
     }
 
@@ -162,6 +188,8 @@ impl Reader {
     ) -> Result<bool, ReadError> {
         let (dev, off) = resolve(run.0 * UNIT_BYTES);
         let len = run.1 as usize * UNIT_BYTES as usize;
+        let is_retry = matches!(source, Source::Retry(_));
+
         if let Some(buffer) = self.find(run, source) {
             match buffer.result.get() {
                 Some(Ok(bytes)) => {
@@ -178,9 +206,16 @@ impl Reader {
                 Some(good) => return Ok(good),
                 None => out.truncate(start),
             }
+        } else if is_retry {
+            self.retried_reads += 1;
+            self.dev.uncache(dev, off, len as u64);
         }
 
         if matches!(self.attempts.last(), Some(Some(_))) {
+            // The caller requests only what it has asked for at first.
+            if is_retry {
+                self.request(vec![run], source);
+            }
             return Err(ReadError::NotCached);
         }
 
@@ -210,6 +245,15 @@ impl Reader {
         Ok(out)
     }
 
+    /// All bytes of some runs. `None` if they cannot be read, or do not have this checksum.
+    pub fn read_verified(&mut self, runs: &[Run], crc: u32) -> Result<Option<Vec<u8>>, StoreError> {
+        let read = |source| match self.read_runs(runs, source) {
+            Err(ReadError::NotCached) => Err(StoreError::NotCached),
+            read => Ok(read.ok().filter(|bytes| crc32c::crc32c(bytes) == crc)),
+        };
+        with_retries(Source::Any, read, |read| matches!(read, Ok(None)))
+    }
+
     /// Has the current attempt wait for these runs, and hold them.
     pub fn request(&mut self, mut runs: Vec<Run>, source: Source) {
         let mut needed = Vec::new();
@@ -228,7 +272,7 @@ impl Reader {
                 dev,
                 off,
                 len,
-                direct: source == Source::Device,
+                direct: source != Source::Any,
                 is_extent: false,
             });
 

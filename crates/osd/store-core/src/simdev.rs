@@ -10,6 +10,7 @@ use bytes::Bytes;
 use rng::Rng;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 /// The piece that a crash keeps or loses as a whole.
@@ -50,6 +51,22 @@ impl Disk {
     }
 }
 
+/// What a read brings in the place of the stored bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadFault {
+    Error,
+    Zeros,
+}
+
+/// A fault of the next reads that cover a byte.
+#[derive(Debug, Clone)]
+struct Spoiled {
+    dev: Dev,
+    off: u64,
+    fault: ReadFault,
+    reads_left: u32,
+}
+
 #[derive(Debug, Clone)]
 struct Inner {
     data: Disk,
@@ -61,6 +78,7 @@ struct Inner {
     fail_at: Option<u64>,
     /// Byte ranges of the data device that cannot be read.
     bad: Vec<(u64, u64)>,
+    spoiled: Vec<Spoiled>,
     reads: (u64, u64),
     hit_rate: u32,
     cache_rng: Rng,
@@ -73,6 +91,14 @@ impl Inner {
             Dev::Journal => &mut self.journal,
             Dev::Db => &mut self.db,
         }
+    }
+
+    /// Counts a read, and answers the fault that it meets.
+    fn take_fault(&mut self, dev: Dev, range: Range<u64>) -> Option<ReadFault> {
+        let is_met = |s: &&mut Spoiled| s.dev == dev && range.contains(&s.off) && s.reads_left > 0;
+        let spoiled = self.spoiled.iter_mut().find(is_met)?;
+        spoiled.reads_left -= 1;
+        Some(spoiled.fault)
     }
 }
 
@@ -92,6 +118,7 @@ impl SimDevice {
             steps: 0,
             fail_at: None,
             bad: vec![],
+            spoiled: vec![],
             reads: (0, 0),
             hit_rate: 256,
             cache_rng: Rng::new(1),
@@ -205,6 +232,11 @@ impl SimDevice {
         self.inner.borrow_mut().bad.push((off, len));
     }
 
+    /// So many reads that cover the byte at `off` meet a fault. What is stored stays.
+    pub fn spoil_reads(&self, dev: Dev, off: u64, fault: ReadFault, reads: u32) {
+        self.inner.borrow_mut().spoiled.push(Spoiled { dev, off, fault, reads_left: reads });
+    }
+
     /// Flips one bit of what is stored.
     pub fn flip_bit(&self, dev: Dev, off: u64) {
         let mut inner = self.inner.borrow_mut();
@@ -274,9 +306,13 @@ impl ReadDevice for SimDevice {
 
         let end = off.saturating_add(len as u64);
         let bad = dev == Dev::Data && inner.bad.iter().any(|(o, l)| off < o + l && *o < end);
+        let fault = inner.take_fault(dev, off..end);
         let disk = inner.disk(dev);
-        if bad || end > disk.size {
+        if bad || fault == Some(ReadFault::Error) || end > disk.size {
             return Err(DeviceError { dev, what: "read", off, text: "injected or behind the end".into() });
+        }
+        if fault == Some(ReadFault::Zeros) {
+            return Ok(vec![0; len].into());
         }
 
         let mut out = Vec::with_capacity(len);

@@ -9,7 +9,7 @@
 
 use crate::bitmap::{Bitmap, Bits, GROUP_UNITS, Run, by_group, group_of, push_run};
 use crate::device::{IoStep, UNIT_BYTES, UnitWrite};
-use crate::reader::{ReadError, Reader, Source};
+use crate::reader::Reader;
 use crate::space_map::{DirectoryRef, Entry, Layout, decode_directory, directory_units, encode_directory};
 use crate::stretches::STRETCH_UNITS;
 use bytes::Bytes;
@@ -146,10 +146,12 @@ impl Space {
         layout: Layout,
         at: DirectoryRef,
     ) -> Option<Space> {
-        let bytes = layout
-            .fits(base, units)
-            .then(|| io.read_runs(&layout.directory(at.side), Source::Any).ok())??;
-        let directory = decode_directory(&bytes, units).filter(|_| crc32c::crc32c(&bytes) == at.crc)?;
+        if !layout.fits(base, units) {
+            return None;
+        }
+
+        let bytes = io.read_verified(&layout.directory(at.side), at.crc).ok()??;
+        let directory = decode_directory(&bytes, units)?;
         let map = Bitmap::with_counts(units, directory.iter().map(|e| e.used.into()));
 
         let untrimmed = (0..).zip(&directory).filter(|(_, e)| e.untrimmed).map(|(g, _)| (g, Untrimmed::Aged));
@@ -216,9 +218,8 @@ impl Space {
         }
 
         let entry = self.directory[g as usize];
-        let bytes = match io.read_runs(&[(self.layout.bits_unit(g, entry.side), 1)], Source::Any) {
-            Err(ReadError::NotCached) => return false,
-            read => read.ok().filter(|b| crc32c::crc32c(b) == entry.crc),
+        let Ok(bytes) = io.read_verified(&[(self.layout.bits_unit(g, entry.side), 1)], entry.crc) else {
+            return false;
         };
         let bits = bytes.map(|b| Bits::from_unit(&b)).filter(|b| b.used() == u32::from(entry.used));
         if bits.is_none() {

@@ -16,7 +16,7 @@ use crate::keys::{self, KeySpace};
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, MemUnit, Node, Rec, Slot, UnitLocation};
 use crate::nodes::Nodes;
 use crate::overwrites::Overwrites;
-use crate::reader::{ReadError, Reader, Source};
+use crate::reader::Reader;
 use crate::refs::Refs;
 use crate::space::Space;
 use crate::stretches::Stretches;
@@ -442,11 +442,8 @@ impl State {
             return Ok(Some(bytes));
         }
 
-        match self.io.read_runs(&[(unit, 1)], Source::Any) {
-            Err(ReadError::NotCached) => Err(StoreError::NotCached),
-            // A unit that cannot be read is as bad as one that reads wrong: a replica has it.
-            read => Ok(read.ok().filter(|b| crc32c::crc32c(b) == crc).map(Bytes::from)),
-        }
+        // A unit that cannot be read is as bad as one that reads wrong: a replica has it.
+        Ok(self.io.read_verified(&[(unit, 1)], crc)?.map(Bytes::from))
     }
 
     /// A unit of the device whose write has not ended yet.

@@ -8,7 +8,7 @@ use crate::delta_log::DeltaLog;
 use crate::device::{DB_BASE, DeviceError, UNIT_BYTES};
 use crate::keys;
 use crate::page::{Page, PageCopy, PageRef, child_index};
-use crate::reader::{ReadError, Reader, Source};
+use crate::reader::{ReadError, Reader, Source, with_retries};
 use bytes::Bytes;
 use denc::DencError;
 use std::collections::BTreeMap;
@@ -61,6 +61,13 @@ pub enum TreeError {
         unit: u64,
         level: u8,
     },
+}
+
+impl TreeError {
+    /// True if the device did not give a page's bytes. Another copy, or another read, may.
+    pub(crate) fn is_bad_read(&self) -> bool {
+        matches!(self, TreeError::Checksum { .. } | TreeError::Device(_))
+    }
 }
 
 #[derive(Debug)]
@@ -180,14 +187,13 @@ pub fn read_copy(io: &mut Reader, r: &PageRef, copy: PageCopy, source: Source) -
 
 /// Reads a page past the cache. If its first copy is damaged, the mirror serves and repairs it.
 pub fn read_page(io: &mut Reader, cache: &mut PageCache, r: &PageRef) -> Result<Page, TreeError> {
-    let bytes = match read_copy(io, r, PageCopy::First, Source::Any) {
-        Err(TreeError::Checksum { .. } | TreeError::Device(_)) if r.mirror_units() > 0 => {
-            let bytes = read_copy(io, r, PageCopy::Mirror, Source::Any)?;
-            cache.repair(r, PageCopy::First, &bytes);
-            bytes
-        }
-        first => first?,
+    let read = |source| match read_copy(io, r, PageCopy::First, source) {
+        Err(e) if e.is_bad_read() && r.mirror_units() > 0 => read_copy(io, r, PageCopy::Mirror, source)
+            .inspect(|bytes| cache.repair(r, PageCopy::First, bytes)),
+        first => first,
     };
+
+    let bytes = with_retries(Source::Any, read, |read| read.as_ref().is_err_and(TreeError::is_bad_read))?;
     Page::parse(&bytes).map_err(|source| TreeError::Format { unit: r.id(), source })
 }
 

@@ -14,3 +14,4 @@ mod known_checksums;
 mod large_disks;
 mod long_keys;
 mod pacing;
+mod passing_faults;
