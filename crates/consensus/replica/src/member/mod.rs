@@ -183,6 +183,8 @@ pub struct Member<M: Machine> {
     join_requested_at: Option<Moment>,
     /// Since when a majority has said that there is no quorum, while this member may found one.
     blank_majority_since: Option<Moment>,
+    /// When it is logged that the others ignore this member, if they go on with that.
+    ignored_log_due: Option<Moment>,
     /// We had a vote when we last looked.
     votes: bool,
     heard: InboundSessions,
@@ -236,6 +238,7 @@ impl<M: Machine> Member<M> {
             expected: BTreeSet::new(),
             join_requested_at: None,
             blank_majority_since: None,
+            ignored_log_due: None,
             votes: false,
             heard: InboundSessions::default(),
             reached: BTreeSet::new(),
@@ -389,6 +392,7 @@ impl<M: Machine> Member<M> {
         self.quorum_event(quorum::Event::Tick);
         self.request_join();
         self.maybe_found();
+        self.log_if_ignored();
     }
 
     fn machine_event(&mut self, event: Event<M::Client, M::Event>) {

@@ -17,6 +17,9 @@ use types::AddrVec;
 const JOIN_INTERVAL: Duration = Duration::from_millis(300);
 /// How long a founder with a majority waits for the other members. One that runs dials several times in it.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(5);
+/// A voter that reaches a majority has a leader long before this.
+const IGNORED_AFTER: Duration = Duration::from_secs(15);
+const IGNORED_LOG_INTERVAL: Duration = Duration::from_secs(300);
 
 impl<M: Machine> Member<M> {
     pub(super) fn reached(&mut self, name: String) {
@@ -252,6 +255,38 @@ impl<M: Machine> Member<M> {
         self.join_requested_at = Some(now);
         let join = Join { name: self.cfg.name.clone(), node: self.quorum.id().0, addrs: AddrVec::default() };
         self.outputs.push(Output::TellAll(message(&join)));
+    }
+
+    /// A member that was removed while it was down still counts itself a voter, and nobody answers it.
+    ///
+    /// It does not ask to join, since it would take its name from a member that has replaced it.
+    pub(super) fn log_if_ignored(&mut self) {
+        let seeks_leader = self.info.leader.is_none() && self.out.is_none() && self.quorum.votes();
+        if !seeks_leader || !self.reaches_majority() {
+            self.ignored_log_due = None;
+            return;
+        }
+
+        let now = self.now.steady;
+        if now < *self.ignored_log_due.get_or_insert(now.plus(IGNORED_AFTER)) {
+            return;
+        }
+
+        self.ignored_log_due = Some(now.plus(IGNORED_LOG_INTERVAL));
+        let reached = Vec::from_iter(self.reached.iter().map(String::as_str)).join(", ");
+        let line = format!(
+            "reaches {reached}, but no leader speaks to it. If it was removed from the quorum while it was \
+             down, it needs a new store to join again. Otherwise check that the others can connect to it"
+        );
+        self.log(LogLevel::Error, line);
+    }
+
+    fn reaches_majority(&self) -> bool {
+        let mut voters = self.quorum.members();
+        voters.retain(|member| member.voter);
+
+        let reached = voters.iter().filter(|voter| self.reached.contains(&voter.name)).count();
+        reached > 0 && reached >= voters.len() / 2
     }
 
     /// The one who may founds the quorum, once a majority of the expected members has said that there is

@@ -73,17 +73,21 @@ impl<M: Machine> Alone<M> {
 
     /// The member `a` with a new store, at its start.
     fn founder_of(names: &[&str], machine: M) -> Alone<M> {
+        let loaded = Loaded { meta: quorum::joiner_meta(US), entries: vec![], applied: 0 };
+        Alone::started(names, &loaded, machine)
+    }
+
+    fn started(names: &[&str], loaded: &Loaded, machine: M) -> Alone<M> {
         let cfg = MemberConfig {
             name: "a".into(),
             cluster: Fsid::default(),
             addrs: AddrVec::default(),
-            may_found: true,
+            may_found: loaded.applied == 0,
             quorum: quorum::Config::new(1, 1),
         };
 
-        let loaded = Loaded { meta: quorum::joiner_meta(US), entries: vec![], applied: 0 };
         let now = Now { wall: Utime::from_secs(1000), steady: Moment(0) };
-        let mut a = Alone { member: Member::new(cfg, machine, &loaded, now).unwrap(), ms: 0 };
+        let mut a = Alone { member: Member::new(cfg, machine, loaded, now).unwrap(), ms: 0 };
         a.member.expect(names.iter().map(|name| (*name).to_owned()).collect());
         a.give(Input::Start);
         a
@@ -265,4 +269,20 @@ fn a_quorum_is_founded_at_once_with_all_members_and_after_a_while_with_a_majorit
         a.give(Input::Tick);
     }
     assert!(a.member.belongs());
+}
+
+#[test]
+fn a_voter_that_the_others_ignore_says_once_why_that_may_be() {
+    let members = [(US, "a"), (NodeId(6), "b"), (NodeId(7), "c")].map(|(id, name)| (id, name.to_owned()));
+    let loaded = Loaded { meta: quorum::bootstrap_meta(US, &members), entries: vec![], applied: 1 };
+    let mut a = Alone::started(&["a", "b", "c"], &loaded, Obedient);
+
+    let advice_of_a_minute = |a: &mut Alone<Obedient>| {
+        let outputs = (0..600).flat_map(|_| a.give(Input::Tick));
+        outputs.filter(|o| matches!(o, Output::Log(_, line) if line.contains("needs a new store"))).count()
+    };
+    assert_eq!(advice_of_a_minute(&mut a), 0, "the others may be down");
+
+    a.give(Input::Reached("b".into()));
+    assert_eq!(advice_of_a_minute(&mut a), 1);
 }
