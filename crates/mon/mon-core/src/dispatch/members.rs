@@ -114,24 +114,35 @@ impl MonCore {
 
         let v = &self.view;
         let Some(info) = v.monmap().mons.get(name) else {
-            // It asks several times a second.
-            let was_logged =
-                |(who, at): &(String, types::Utime)| who == name && v.now.since(*at) < JOIN_LOG_INTERVAL;
-            if !self.members.refused.as_ref().is_some_and(was_logged) {
-                self.members.refused = Some((name.to_owned(), v.now));
-                let advice = format!("ceph mon add {name} ADDRESS");
-                let line = format!("mon.{name} ({addrs}) asks to join, but is not in the monmap: {advice}");
-                v.note(LogLevel::Info, line);
-            }
-
-            return;
+            let why = format!("is not in the monmap: ceph mon add {name} ADDRESS");
+            return self.refuse_join(name, &addrs, &why);
         };
 
-        if !addrs.0.is_empty() && info.public_addrs != addrs && !self.proposals.is_in_flight() {
+        // Members dial the map's address. A new one would cut off a member that the majority may need.
+        let has_moved = !addrs.0.is_empty() && info.public_addrs != addrs;
+        if has_moved && v.quorum.quorum.iter().any(|member| member == name) {
+            let why = format!("a monitor of that name runs at {}", info.public_addrs);
+            return self.refuse_join(name, &addrs, &why);
+        }
+
+        if has_moved && !self.proposals.is_in_flight() {
             self.work.pending(v).mon.set(name, addrs, v.now);
         }
 
         self.effects.push(MonEffect::Admit { name: name.to_owned(), node });
+    }
+
+    /// Logs the reason now and then: the monitor asks several times a second.
+    fn refuse_join(&mut self, name: &str, addrs: &AddrVec, why: &str) {
+        let now = self.view.now;
+        let was_logged =
+            |(who, at): &(String, types::Utime)| who == name && now.since(*at) < JOIN_LOG_INTERVAL;
+        if self.members.refused.as_ref().is_some_and(was_logged) {
+            return;
+        }
+
+        self.members.refused = Some((name.to_owned(), now));
+        self.view.note(LogLevel::Info, format!("mon.{name} ({addrs}) asks to join, but {why}"));
     }
 
     /// Starts the removal of a monitor. The answer that is given next waits until it is out of the map.

@@ -5,8 +5,9 @@ use messages::Message;
 use messages::mon::{MMonCommand, MMonCommandAck};
 use mon_core::testing::{FSID, World};
 use mon_core::{MemberReport, MonEffect, MonEvent, Proposal, QuorumInfo, Role, SessionId};
-use types::MonState;
+use std::net::SocketAddr;
 use types::features::SUPPORTED;
+use types::{AddrType, AddrVec, EntityAddr, MonState};
 
 fn command(json: &str, tid: u64) -> Message {
     let m = MMonCommand::new(FSID, json, bytes::Bytes::new());
@@ -234,6 +235,21 @@ fn a_monitor_that_joins_while_it_is_removed_from_the_map_is_expelled() {
         }
     }
     assert_eq!(expelled, ["b"]);
+}
+
+#[test]
+fn a_new_monitor_takes_the_address_of_its_name_only_from_a_member_that_is_gone() {
+    let mut w = World::new(0);
+    assert_eq!(w.command(Role::Mon, r#"{"prefix":"mon add","name":"b","addr":"v2:10.9.0.2:3300"}"#).0, 0);
+    let socket = SocketAddr::from(([10, 9, 0, 7], 3300));
+    let new_addrs = AddrVec(vec![EntityAddr::new(AddrType::Msgr2, socket, 0)]);
+
+    for (members, is_moved) in [(vec!["a".into(), "b".into()], false), (vec!["a".into()], true)] {
+        w.event(MonEvent::Quorum(QuorumInfo { quorum: members, ..w.core.quorum().clone() }));
+        w.event(MonEvent::JoinRequested { name: "b".into(), node: 9, addrs: new_addrs.clone() });
+        w.advance(1);
+        assert_eq!(w.core.monmap().mons["b"].public_addrs == new_addrs, is_moved);
+    }
 }
 
 #[test]
