@@ -2,6 +2,7 @@
 
 use levels::StorageLevel;
 use messages::limping::{Latency, LatencySample, MOsdLatency, MOsdLimping};
+use messages::silence::{HbNet, MOsdSilence, Silence, SilentPeer};
 use messages::{MMgrOpen, MOsdBoot, MPgStats};
 use mon_core::testing::{World, new_disk_at};
 use mon_core::{Role, SessionId};
@@ -409,4 +410,28 @@ fn nothing_is_found_or_stored_before_level_5() {
     c.pass(30, &[0]);
     assert_eq!(c.state_of(0), UNTOUCHED);
     assert!(c.health_lines().is_empty());
+}
+
+#[test]
+fn a_silent_host_goes_down_quickly_since_the_held_osd_returns_in_its_place() {
+    let mut c = Cluster::with_held_osd();
+    c.run(json!({"prefix": "osd pg-temp", "pgid": "1.0", "id": ["1", "2"]}));
+
+    let silent = SilentPeer {
+        osd: OsdId(1),
+        net: HbNet::Back,
+        silence: Silence::Unreachable,
+        silent_for: Duration::from_secs(2),
+        is_heard: false,
+        has_answered: true,
+    };
+    for witness in [2, 3] {
+        let map = c.w.core.osdmap();
+        let report = MOsdSilence { fsid: map.fsid, epoch: map.epoch, peers: vec![silent] };
+        c.w.send(c.sessions[witness].0, &report);
+    }
+    assert!(!c.state_of(1).0);
+
+    c.boot(0, c.w.core.osdmap().epoch);
+    assert_eq!(c.state_of(0), OUT);
 }

@@ -144,6 +144,8 @@ struct Observed {
     /// Slow time, less the time in between, up to the grace.
     slow_for: Duration,
     slow_at: Utime,
+    /// The last time that it was found to limp.
+    found: Option<Finding>,
     /// By symptom: the time for which it was measured and nothing was slow.
     well_for: [Duration; 3],
 }
@@ -186,6 +188,7 @@ impl Detector {
         }
 
         observed.well_for = Default::default();
+        observed.found = Some(finding);
         Some(finding)
     }
 
@@ -220,7 +223,10 @@ impl Detector {
         let Some(peers) = self.baseline(now, osd, place, symptom) else { return Some(Judgement::Doubtful) };
         let bar = peers.value.mul_f64(limits.ratio);
         if own < bar / 2 {
-            return Some(Judgement::Quick);
+            // Copying its data slows the peers, which must not make it seem well.
+            let found = self.0.get(&osd).and_then(|observed| observed.found);
+            let is_unchanged = found.is_some_and(|found| found.symptom == symptom && own >= found.own / 2);
+            return Some(if is_unchanged { Judgement::Busy } else { Judgement::Quick });
         }
 
         let load = place.load(sample);
@@ -426,6 +432,17 @@ mod tests {
         assert!(Cluster::of(&osds).finds_nobody(&[stutters(), stutters()]));
         assert!(Cluster::of(&osds[1..]).finds_nobody(&[LatencySample { starved: ms(900), ..writes(300) }]));
         assert_eq!(Cluster::of(&osds).run(20, &[writes(300)]), [0]);
+    }
+
+    #[test]
+    fn an_osd_is_not_well_because_its_peers_are_slowed_by_copying_its_data() {
+        let mut c = Cluster::one_host();
+        c.run(20, &[writes(400)]);
+        c.run(60, &[writes(400), writes(100), writes(100)]);
+        assert_eq!(c.detector.well_for(OsdId(0), Symptom::Writes), ms(0));
+
+        c.run(60, &[writes(100), writes(100), writes(100)]);
+        assert_eq!(c.detector.well_for(OsdId(0), Symptom::Writes), ms(60_000));
     }
 
     #[test]

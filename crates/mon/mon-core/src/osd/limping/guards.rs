@@ -47,6 +47,15 @@ impl Pending<'_> {
 
         evacuation::check(pgs, map, osd).err().map(|obstacle| obstacle.to_string())
     }
+
+    /// The OSD that is held down, if none has failed since. It has the copies that PGs lack, and boots as
+    /// soon as another OSD is marked down.
+    pub(crate) fn osd_in_reserve(&self) -> Option<OsdId> {
+        self.limps.all().into_iter().find_map(|(name, limp)| {
+            let osd = name.parse().map(OsdId).ok()?;
+            (!has_other_failed(self.peek(), osd, limp.held_after?)).then_some(osd)
+        })
+    }
 }
 
 /// An upgrade or a takeover is under way, and will stop one OSD after the other.
@@ -62,8 +71,10 @@ fn has_mixed_versions(v: &View) -> bool {
 /// If it were up, it would stand in for the copies that are being made, and each write would wait for it
 /// again. But its data is a reserve that any further failure calls on.
 pub(super) fn hold_lasts(map: &OsdMap, pgs: &PgMap, osd: OsdId, held_after: Epoch) -> bool {
-    let has_failed_since =
-        |other: OsdId| other != osd && map.info(other).is_some_and(|info| info.down_at > held_after);
     let is_wanted_up = map.flags & FLAGS_AGAINST_HOLD != 0 || map.is_nodown(osd) || map.is_in(osd);
-    !is_wanted_up && !map.osds().any(has_failed_since) && evacuation::is_under_way(pgs, osd)
+    !is_wanted_up && !has_other_failed(map, osd, held_after) && evacuation::is_under_way(pgs, osd)
+}
+
+fn has_other_failed(map: &OsdMap, osd: OsdId, since: Epoch) -> bool {
+    map.osds().any(|other| other != osd && map.info(other).is_some_and(|info| info.down_at > since))
 }

@@ -129,7 +129,9 @@ impl Silences {
                 return false;
             }
 
-            let can_spare = self.margin.can_spare(&v.osd.map, map, &verdict.osds);
+            let has_reserve =
+                pending.osd_in_reserve().is_some_and(|osd| map.host_of(osd) != Some(verdict.host));
+            let can_spare = self.margin.can_spare(&v.osd.map, map, &verdict.osds, has_reserve);
             if !can_spare {
                 self.short_until = v.now + limits.host_grace;
             }
