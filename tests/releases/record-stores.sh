@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Records the saved stores of a release, as root: record-stores.sh RELEASE PROGRAM
-# It writes stores.tar.xz, block-db.tar.xz, encrypted.tar.xz and level-4.tar.xz into the folder RELEASE beside itself.
+# It writes stores.tar.xz, block-db.tar.xz, encrypted.tar.xz, level-4.tar.xz and level-5.tar.xz into the folder RELEASE
+# beside itself.
 # A release is recorded once. The keys in these files protect nothing.
 if [ "${HOSTNAME:-}" != saved ]; then
   exec unshare --net --uts bash -c 'hostname saved; ip link set lo up; HOSTNAME=saved exec bash "$@"' - "$0" "$@"
@@ -37,3 +38,4 @@ pack "$RELEASE" stores
 "$HERE/record-block-db.sh" "$RELEASE" "$PROGRAM"
 "$HERE/record-encrypted.sh" "$RELEASE" "$PROGRAM"
 "$HERE/record-level-4.sh" "$RELEASE" "$PROGRAM"
+"$HERE/record-level-5.sh" "$RELEASE" "$PROGRAM"

@@ -50,8 +50,8 @@ fn record(release: &Release, verdicts: &Verdicts) -> anyhow::Result<()> {
     let library = library.to_string_lossy();
     util::run("tests/releases/record.py", &[&release.number, &release.commit, &program, &library])?;
 
-    // The encrypted OSD is made in an emulated host, and a domain's users come from slapd.
-    packages::ensure(&["cryptsetup-bin", "python3-cryptography", "python3-boto3", "slapd", "ldap-utils"])?;
+    // The recorders use the tests' clients and peers. The encrypted OSD is made in an emulated host.
+    packages::ensure(&packages::SHORT_TIER.concat())?;
     packages::guest_kernel()?;
     util::run("tests/releases/record-stores.sh", &[&release.number, &program])?;
 

@@ -6,7 +6,6 @@ contents.py show DIR      prints them as JSON
 contents.py check DIR     compares them with DIR/contents.json, and writes once more
 """
 
-import hashlib
 import json
 import sys
 import time
@@ -17,19 +16,12 @@ import rados
 import rbd
 from o_http import LIMIT, Cloud, same
 
+from harness import releases
+from harness.releases import digest, pattern
+
 POOL = "data"
 # Fields that change when a cloud starts.
 VOLATILE = {"updated", "updated_at", "revision_number"}
-
-
-def pattern(word: str, size: int) -> bytes:
-    """Bytes that compress well, and differ from sector to sector."""
-    sectors = (f"{word} {n}".encode().ljust(512, b".") for n in range(size // 512 + 1))
-    return b"".join(sectors)[:size]
-
-
-def digest(data: bytes) -> str:
-    return f"{len(data)} {hashlib.sha256(data).hexdigest()}"
 
 
 def command(cluster: rados.Rados, prefix: str, **args: Any) -> bytes:
@@ -138,15 +130,11 @@ def has_default_names(saved: dict[str, Any], found: dict[str, Any]) -> bool:
     return [(name["ip_address"], name["hostname"]) for name in found.get("dns_assignment", [])] == expected
 
 
-def differences(saved: Any, found: Any, at: str = "") -> list[str]:
-    """Where something that was saved is not found. A later release may add fields."""
-    if isinstance(saved, dict) and isinstance(found, dict):
-        corrected = {"dns_assignment"} if has_default_names(saved, found) else set()
-        keys = sorted(saved.keys() - VOLATILE - corrected)
-        return [d for key in keys for d in differences(saved[key], found.get(key, "(absent)"), f"{at}/{key}")]
-    if isinstance(saved, list) and isinstance(found, list) and len(saved) == len(found):
-        return [d for n, item in enumerate(saved) for d in differences(item, found[n], f"{at}/{n}")]
-    return [] if saved == found else [f"{at}: {saved!r} was saved, {found!r} is found"]
+def differences(saved: Any, found: Any) -> list[str]:
+    def ignored(saved: dict[str, Any], found: dict[str, Any]) -> set[str]:
+        return VOLATILE | {"dns_assignment"} if has_default_names(saved, found) else VOLATILE
+
+    return releases.differences(saved, found, ignored)
 
 
 def check(cluster: rados.Rados, cloud: Cloud | None, saved: dict[str, Any]) -> None:

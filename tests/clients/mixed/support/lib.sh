@@ -55,13 +55,16 @@ releases_since() {
   awk -v first="$1" '$1 "" == first { found = 1 } found { print $1 }' "$RECORDS/releases.txt"
 }
 
-# pack RELEASE NAME: saves the cluster in D, which does not run.
+# pack RELEASE NAME: saves the cluster in D, with those in D/clusters. None of them runs.
 pack() {
-  find "$D/log" "$D/run" "$D/crash" -mindepth 1 -delete
+  local conf
+  for conf in "$D"/{,clusters/*/}ceph.conf; do
+    [ ! -e "$conf" ] || find "${conf%/*}"/{log,run,crash} -mindepth 1 -delete
+  done
   find "$D" -type s -delete
   find "$D" -name ceph.conf -exec sed -i "s|$D|/tmp/loligo-saved|" {} +
   tar -C "$D" --sparse --hole-detection=raw --owner=0 --group=0 --numeric-owner -c . |
-    xz -9e >"$RECORDS/$1/$2.tar.xz"
+    xz -9 >"$RECORDS/$1/$2.tar.xz"
 }
 
 # unpack RELEASE [NAME]: makes D a saved cluster of that release.
@@ -82,9 +85,9 @@ small_cluster() {
   "$1" down --dir "$D" >/dev/null
 }
 
-# A cloud without guests, whose passwords are quick to check. small_cloud PROGRAM [CONFIGURATION]
+# A cloud without guests, whose passwords are quick to check. small_cloud PROGRAM [CONFIGURATION [FLAG...]]
 small_cloud() {
   mkdir "$D/cloud"
   printf '[identity]\npassword_hash_rounds = 4\n%s\n' "${2:-}" >"$D/cloud/cloud.conf"
-  "$1" up --dir "$D" --cloud --fake-hypervisor --listen 127.0.0.1:15000 >/dev/null
+  "$1" up --dir "$D" --cloud --fake-hypervisor --listen 127.0.0.1:15000 "${@:3}" >/dev/null
 }

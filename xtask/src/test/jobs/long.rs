@@ -149,6 +149,8 @@ pub fn jobs(first_seed: u64) -> anyhow::Result<Vec<Job>> {
         if row.0 == "steward/round_trip" {
             let seeds = format!("{first_seed}..{}", first_seed + 200);
             jobs.push(long_form(row).reading("tests/round_trip/").env("LOLIGO_SEEDS", &seeds));
+        } else if row.0 == "mixed/saved_level_5" {
+            jobs.push(long_form(row).reading("tests/saved_level_5/").reading("tests/releases/"));
         } else {
             jobs.extend(jobs_of(row)?);
         }

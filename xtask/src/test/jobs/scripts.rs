@@ -156,6 +156,7 @@ pub const SCRIPTS: &[Row] = &[
     ("mixed/released_cloud_backups", "ops cloud tools", 60, 0.7),
     ("mixed/saved_encrypted", "osd tools", 90, 1.0),
     ("mixed/saved_level_4", "osd mon cloud host fs gateway ops", 90, 0.8),
+    ("mixed/saved_level_5", "osd mon client cloud host gateway ops", 180, 0.7),
     ("mixed/upgrade", "osd cloud host", 60, 0.9),
     ("mixed/upgrade_aged", "mon osd", 400, 1.2),
     ("mixed/upgrade_clients", "osd fs wire", 90, 0.9),
