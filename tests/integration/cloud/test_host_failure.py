@@ -54,6 +54,13 @@ def fenced_hosts(site):
     return [entry.split(":0/0 ")[0] for entry in entries if ":0/0 " in entry]
 
 
+def fence_address(host, server):
+    """It stands for the identity under which this guest logs in."""
+    [login] = set(re.findall("username='(.*)'", run("virsh --connect", host.uri, "dumpxml", server["id"])))
+    identity = int(login.removeprefix("cinder.host-"), 16)
+    return f"[100::{identity >> 16:x}:{identity & 0xFFFF:x}]".replace("::0:", "::")
+
+
 def fence_trouble(site):
     return " ".join(re.findall(r"^openstack_nova_host_fence\{.*", site.cloud.ok("GET", "/compute/metrics").decode(), re.M))
 
@@ -86,8 +93,7 @@ def test_a_frozen_host_loses_its_server_only_when_the_guest_is_frozen_too(site, 
     one, two = hosts
     server = site.boot("writer", host=one.name)
     wait_until("the guest to write", lambda: "." in one.console(server))
-    [login] = set(re.findall("username='(.*)'", run("virsh --connect", one.uri, "dumpxml", server["id"])))
-    identity = int(login.removeprefix("cinder.host-"), 16)
+    fence = fence_address(one, server)
 
     one.freeze_agent()
     wait_until("the guest to spare its host", lambda: "its guests reach the storage" in fence_trouble(site))
@@ -99,7 +105,7 @@ def test_a_frozen_host_loses_its_server_only_when_the_guest_is_frozen_too(site, 
     wait_for("the server to move", lambda: site.cloud.find("server", "writer")[HOST], two.name)
     wait_until("the new guest to write", lambda: "." in two.console(server))
     print(f"the guest writes again after {time.monotonic() - frozen_at:.1f} s")
-    assert fenced_hosts(site) == [f"[100::{identity >> 16:x}:{identity & 0xFFFF:x}]".replace("::0:", "::")]
+    assert fenced_hosts(site) == [fence]
 
     written = boots(site, server).count(1)
     os.kill(qemu, signal.SIGCONT)
@@ -110,6 +116,24 @@ def test_a_frozen_host_loses_its_server_only_when_the_guest_is_frozen_too(site, 
     assert sectors == b"\1" * written + b"\2" * (len(sectors) - written)
 
     one.thaw_agent()
+    wait_until("the old guest to be destroyed", lambda: not one.has_domain(server))
+    wait_for("the fence to be lifted", lambda: fenced_hosts(site), [])
+    site.delete_servers()
+
+
+def test_a_fence_that_the_records_lack_moves_the_servers_and_is_lifted(site, hosts):
+    one, two = hosts
+    wait_until("the host to be up", one.is_up)
+    server = site.boot("fenced", host=one.name)
+    wait_until("the guest to write", lambda: "." in one.console(server))
+    fence = fence_address(one, server)
+
+    # As a cloud leaves it whose records are then restored.
+    site.cluster.ceph("osd blocklist add", f"{fence}:0/0", 10 * 365 * 86_400)
+    wait_until("the guest's write to be refused", lambda: "!" in one.console(server))
+
+    wait_for("the server to move", lambda: site.cloud.find("server", "fenced")[HOST], two.name)
+    wait_until("the new guest to write", lambda: "." in two.console(server))
     wait_until("the old guest to be destroyed", lambda: not one.has_domain(server))
     wait_for("the fence to be lifted", lambda: fenced_hosts(site), [])
     site.delete_servers()

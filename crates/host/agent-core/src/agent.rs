@@ -111,6 +111,8 @@ pub struct Agent {
     /// The time of the next listing of the domains.
     resync_at: Duration,
     is_listing: bool,
+    /// Guests that the cloud has stopped naming while they may run, as after a restore of its records.
+    strays: BTreeSet<Uuid>,
     /// As [`DesiredHostState::reports_crashes`].
     reports_crashes: bool,
     restart_times: RestartTimes,
@@ -135,6 +137,7 @@ impl Agent {
             peer_responses: VecDeque::new(),
             resync_at: Duration::ZERO,
             is_listing: false,
+            strays: BTreeSet::new(),
             reports_crashes: false,
             restart_times: RestartTimes::default(),
             inherited: BTreeMap::new(),
@@ -154,6 +157,7 @@ impl Agent {
     /// What the next agent must know, by the servers' ids. The caller saves it before it passes commands on.
     pub fn run_records(&self) -> BTreeMap<String, RunRecord> {
         let mut records = self.inherited.clone();
+        records.extend(self.strays.iter().map(|uuid| (uuid.to_string(), RunRecord::default())));
         for server in self.servers.values() {
             records.insert(server.desired.id.clone(), server.supervision.record());
         }
@@ -174,6 +178,16 @@ impl Agent {
     /// True when the host may report [`IdentityStage::Complete`].
     pub fn is_identity_complete(&self) -> bool {
         self.storage.identity.is_some() && !self.servers.values().any(|server| server.may_lack_identity)
+    }
+
+    /// True if a fence of this host counts as a loss of the storage.
+    ///
+    /// A cloud that wants a guest here does not know the fence, and must raise it again. Nor may it lift a
+    /// fence that stops a guest which it does not know.
+    pub fn may_report_fence(&self) -> bool {
+        let should_run =
+            |server: &ServerState| matches!(server.desired.power, Power::Running | Power::Paused);
+        !self.strays.is_empty() || self.servers.values().any(should_run)
     }
 
     fn set_identity(&mut self, identity: Option<HostIdentity>) {
@@ -242,7 +256,13 @@ impl Agent {
             }
         }
 
-        // (The cloud names a server until the host has said that it is gone.)
+        // The cloud names a server until the host has said that it is gone, unless it has lost the record.
+        let may_run =
+            |server: &ServerState| server.is_unsure || server.known.state.is_some_and(State::is_active);
+        self.strays.extend(self.servers.iter().filter(|(_, server)| may_run(server)).map(|(uuid, _)| *uuid));
+        self.strays.extend(inherited.keys().filter_map(|server| server.parse::<Uuid>().ok()));
+        self.strays.retain(|uuid| !named.contains(uuid));
+
         self.servers.retain(|uuid, server| named.contains(uuid) || server.busy || server.busy_device);
         self.secrets.update(self.servers.values().flat_map(|server| secrets(&self.storage, &server.desired)));
         self.tick(now);
@@ -274,6 +294,8 @@ impl Agent {
 
     fn handle_domains(&mut self, now: Duration, list_ticket: Ticket, domains: &[Observed]) {
         let domains: BTreeMap<Uuid, &Observed> = domains.iter().map(|d| (d.uuid, d)).collect();
+        self.strays.retain(|uuid| domains.get(uuid).is_some_and(|domain| domain.state.is_active()));
+
         let crash_id = self.new_crash_id();
         for (uuid, server) in self.servers.iter_mut().filter(|(_, p)| !p.busy) {
             if list_ticket <= server.known_at {

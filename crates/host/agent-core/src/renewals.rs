@@ -37,9 +37,14 @@ impl Renewals {
         }
     }
 
-    /// As [`host_state::AgentReport::has_lost_storage`].
+    /// True while the storage does not answer.
     pub fn has_lost_storage(&self) -> bool {
         self.failures_in_a_row >= FAILURES_FOR_LOSS
+    }
+
+    /// As [`host_state::AgentReport::has_lost_storage`], given [`crate::Agent::may_report_fence`].
+    pub fn reports_loss(&self, may_report_fence: bool) -> bool {
+        self.has_lost_storage() || self.is_fenced && may_report_fence
     }
 
     /// True while the host would hear of its fence, and has not.

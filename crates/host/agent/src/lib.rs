@@ -21,6 +21,7 @@ mod hypervisor;
 mod isolation;
 mod key;
 mod leave;
+mod machine;
 mod metadata;
 mod networks;
 mod passthrough;
@@ -44,6 +45,7 @@ mod vnc;
 
 pub use flags::{parse_fake_memory, parse_fake_vcpus};
 pub use leave::leave;
+pub use machine::MACHINE_FILE;
 
 use anyhow::Context;
 use flags::Flags;

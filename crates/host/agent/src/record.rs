@@ -54,6 +54,8 @@ pub struct RecordKeeper {
     client: watch::Sender<Option<Local>>,
     renewals: RefCell<Renewals>,
     is_stopping: Cell<bool>,
+    /// As [`agent_core::Agent::may_report_fence`].
+    reports_fence: Cell<bool>,
 }
 
 fn address_of(client: &Local) -> Option<IpAddr> {
@@ -108,6 +110,7 @@ impl RecordKeeper {
             client: watch::Sender::new(None),
             renewals: RefCell::default(),
             is_stopping: Cell::new(false),
+            reports_fence: Cell::new(false),
         })
     }
 
@@ -130,7 +133,11 @@ impl RecordKeeper {
 
     /// As [`host_state::AgentReport::has_lost_storage`].
     pub fn has_lost_storage(&self) -> bool {
-        self.renewals.borrow().has_lost_storage()
+        self.renewals.borrow().reports_loss(self.reports_fence.get())
+    }
+
+    pub fn set_reports_fence(&self, reports_fence: bool) {
+        self.reports_fence.set(reports_fence);
     }
 
     /// Never ends. It begins when a cloud of format level 5 has named the storage.

@@ -24,7 +24,7 @@ use crate::saved_memory::SavedMemory;
 use crate::tpm::Tpms;
 use crate::trust::Trust;
 use crate::uefi::UefiStores;
-use crate::{client_lib, host, key};
+use crate::{client_lib, host, key, machine};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
 use host_state::DesiredHostState;
@@ -350,6 +350,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let path = flags.dir.join("secret");
     let secret = std::fs::read_to_string(&path)
         .with_context(|| format!("{} must hold the secret from POST /compute/agents", path.display()))?;
+    machine::bind(&flags.dir, secret.trim())?;
+
     let folder = Folder(flags.dir.clone());
     let trust = Trust::open(&flags.dir, &flags.host, secret.trim(), flags.cloud.contains("https://"))?;
     let cloud = Cloud::new(&flags.cloud, folder.members(), &flags.host, trust)?;
@@ -460,6 +462,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         shell.query_cpus();
         shell.report_changes();
         shell.report_identity();
+        record.set_reports_fence(shell.agent.may_report_fence());
 
         let wake_at = shell.agent.wake_at(shell.began.elapsed());
         let wake_at =

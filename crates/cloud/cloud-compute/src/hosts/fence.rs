@@ -206,6 +206,10 @@ pub fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) ->
     let left = drain.saturating_sub(now.since(fence.since));
     match fence.phase {
         Phase::Raised if is_clean => enter(state, fence, Phase::Draining, now),
+        // It may have a guest that the records lack, whose end begins the wait anew.
+        Phase::Draining if state.compute.host_fault(&host) == Some(HostFaultKind::NoStorage) => {
+            enter(state, fence, Phase::Raised, now)
+        }
         Phase::Draining if is_clean && left.is_zero() => enter(state, fence, Phase::Lifting, now),
         _ => save(state, fence),
     }

@@ -1,5 +1,6 @@
 //! A cloud whose records are older than its storage and its hosts, as after a restore.
 
+use crate::evacuations::{cut, mend, runs_on, time, wait};
 use crate::members::SECRET;
 use crate::migrations::{act, boot, copies, host_of, migrate, site, until};
 use crate::servers::{id_of, settle, status, volume_root};
@@ -408,4 +409,54 @@ fn a_volumes_image_is_not_made_again() {
     assert_eq!(image_status(&mut w, image), "queued");
     until_status(&mut w, &path, "volume", "available");
     assert_eq!(w.state().unwrap().faults(), [""; 0]);
+}
+
+/// Fences host 0 after a backup. It returns with its old guests, at once or when the restored cloud has
+/// fenced it, too.
+fn restore_behind_a_fence(w: &mut World, id: &str, keys: Stored, returns_at_once: bool) {
+    cut(w, 0);
+    time(w, runs_on(id, 1));
+    assert!(!w.fences.blocklist.is_empty());
+
+    let keys = reincarnated(w, keys);
+    w.replace_cloud(keys);
+    if !returns_at_once {
+        until(w, |w| w.state().is_some_and(|state| state.compute.is_fenced("node-0")));
+    }
+    mend(w, 0);
+}
+
+#[test]
+fn a_fence_that_was_raised_since_is_taken_over_and_lifted() {
+    let (mut w, network) = site(1, 2);
+    let id = boot(&mut w, &network, "small");
+    let keys = backup(&mut w);
+    restore_behind_a_fence(&mut w, &id, keys, true);
+
+    until(&mut w, |w| w.fences.blocklist.is_empty());
+    assert_eq!(host_of(&mut w, &id), "node-1");
+    assert_eq!(copies(&w, &id), [(1, Running)]);
+    w.check_writers();
+}
+
+#[test]
+fn such_a_fence_stays_while_its_host_has_a_guest_that_the_records_lack() {
+    for returns_at_once in [true, false] {
+        let (mut w, network) = site(1, 2);
+        let id = boot(&mut w, &network, "small");
+        let keys = backup(&mut w);
+        let newer = boot(&mut w, &network, "small");
+        restore_behind_a_fence(&mut w, &id, keys, returns_at_once);
+
+        wait(&mut w, 200);
+        w.kill_agent(0);
+        w.revive(0);
+        wait(&mut w, 200);
+        assert!(copies(&w, &newer).contains(&(0, Running)));
+        assert!(!w.fences.blocklist.is_empty());
+
+        w.power_cut(0);
+        w.revive(0);
+        until(&mut w, |w| w.fences.blocklist.is_empty());
+    }
 }

@@ -11,14 +11,14 @@ use crate::members::{self, MemberEvent, Members};
 use crate::peers::{Delivery, Peers};
 use crate::records::{self, Record};
 use crate::writers::Writers;
-use agent_core::{Agent, Renewals, RunRecord, Storage};
+use agent_core::{Agent, RunRecord, Storage};
 use cloud_core::compute::{DiskJob, FenceJob};
 use cloud_core::identity::BootstrapOptions;
 use cloud_core::jobs::{JobOutcome, JobSpec as Job, JobTransition};
 use cloud_core::members::{Command, Member, Response};
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Work, WorkResult, image, volume};
 use cloud_state::volume::SnapshotStage;
-use host_state::identity::{HostIdentity, IdentityStage};
+use host_state::identity::HostIdentity;
 use host_state::migration::{Endpoint, PeerResponse, Phase, Role};
 use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
@@ -799,9 +799,8 @@ impl World {
             .unreported
             .extend(agent.poll_reports().into_iter().map(|observed| (observed.id.clone(), observed)));
 
-        let identity_stage = self.identity_stage(n, &agent);
-        if is_connected && self.report(n, identity_stage) {
-            self.report(n, identity_stage);
+        if is_connected && self.report(n, &agent) {
+            self.report(n, &agent);
         }
 
         self.hosts[n].agent = Some(agent);
@@ -841,7 +840,8 @@ impl World {
     }
 
     /// Sends a report or a heartbeat. True if the cloud wants it again, in a new session.
-    fn report(&mut self, n: usize, identity_stage: Option<IdentityStage>) -> bool {
+    fn report(&mut self, n: usize, agent: &Agent) -> bool {
+        let identity_stage = self.identity_stage(n, agent);
         let host = &mut self.hosts[n];
         let has_changes = !host.unreported.is_empty()
             || !host.balancers.unreported.is_empty()
@@ -850,7 +850,9 @@ impl World {
             || !host.desired.router_withdrawals.is_empty();
         if (has_changes || host.is_heartbeat_due) && host.report_in_flight.is_none() {
             host.is_heartbeat_due = false;
-            let has_lost_storage = host.record.renewals.as_ref().is_some_and(Renewals::has_lost_storage);
+            let may_report_fence = agent.may_report_fence();
+            let renewals = host.record.renewals.as_ref();
+            let has_lost_storage = renewals.is_some_and(|renewals| renewals.reports_loss(may_report_fence));
             let changes = AgentReport {
                 sequence: (has_changes || has_lost_storage).then(|| host.sequence.advance()),
                 has_lost_storage,

@@ -128,6 +128,9 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
 
     for n in 0..settings.host_count() {
         let daemon = agent(n);
+
+        // The folder may move to another machine, since its agents serve only the cloud beside them.
+        let _ = fs::remove_file(layout.home(&daemon).join(agent::MACHINE_FILE));
         process::start(layout, progress, &daemon, agent_command(layout, settings, n)?)?;
         wait(layout, &daemon, async || tools::listens(&layout.home(&daemon).join("agent.asok"))).await?;
         if let Some(api) = api.as_ref().filter(|_| new.contains(&n)) {
