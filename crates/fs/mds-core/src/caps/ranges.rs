@@ -26,8 +26,13 @@ impl State {
 
     /// True when the client writes the file, or is about to.
     pub(super) fn needs_range(&self, inode: &Inode, client: ClientId) -> bool {
-        let cap = self.caps.get(inode.ino, client);
-        inode.mode.is_file() && cap.is_some_and(|cap| (cap.wanted | cap.held).intersects(Caps::ANY_FILE_WR))
+        let Some(cap) = self.caps.get(inode.ino, client) else { return false };
+
+        // A range lets its client set the size, and a reconnect can claim to hold any bits.
+        let is_allowed = || inode.client_ranges.get(client).is_some() || self.may_write(client, inode.ino);
+        let writes = cap.wanted.intersects(Caps::ANY_FILE_WR)
+            || (cap.held.intersects(Caps::ANY_FILE_WR) && is_allowed());
+        inode.mode.is_file() && writes
     }
 
     /// Journals ranges for new writers, and the end of those that have stopped.

@@ -153,6 +153,28 @@ fn a_cap_from_a_stat_does_not_get_round_the_mode() {
 }
 
 #[test]
+fn write_caps_that_a_reconnect_claims_do_not_get_round_the_key() {
+    for (rights, size) in [("allow r", 0), ("allow rw uid=7", 0), ("allow rw", 5)] {
+        let mut lab = lab_with(rights);
+        let ino = lab.ino("home/f");
+        lab.chmod("home/f", 0o644);
+        lab.try_as(TENANT, &MClientRequest { caller_uid: 7, ..getattr(ino) }).unwrap();
+        lab.wait(11);
+
+        lab.fail_over();
+        lab.client(TENANT).caps.get_mut(&ino).unwrap().caps |= Caps::FILE_WR;
+        lab.connect(TENANT, rights);
+        lab.reconnect(TENANT);
+        lab.come_back(X);
+        lab.come_back(Y);
+
+        let flush = lab.flush(TENANT, ino, 5);
+        lab.send(TENANT, &flush, 1);
+        assert_eq!(lab.stat("home/f").unwrap().size, size, "{rights}");
+    }
+}
+
+#[test]
 fn a_client_whose_rights_depend_on_the_user_changes_no_attribute_by_itself() {
     for (rights, bits) in [
         ("allow rw", "pAsxLsXsxFsxcrwb"),
