@@ -113,6 +113,17 @@ pub fn file_system_users(keyring: &str) -> Vec<(&str, String)> {
     users
 }
 
+/// True if a user's section has a right at the MDS that names this file system, or that names none.
+pub fn may_mount(section: &str, file_system: &str) -> bool {
+    let caps = section.lines().find_map(|line| line.trim().strip_prefix("caps mds")).unwrap_or_default();
+
+    caps.split("allow ").skip(1).any(|grant| {
+        let mut words = grant.split([' ', ',', '=', '"', '\\']).filter(|word| !word.is_empty());
+        let named = words.find(|word| *word == "fsname").and_then(|_| words.next());
+        named.is_none_or(|name| [file_system, "*", "all"].contains(&name))
+    })
+}
+
 /// The users of a keyring that open RBD images, as those of the cloud and its backends do.
 pub fn rbd_users(keyring: &str) -> Vec<(&str, String)> {
     // A cluster makes these by itself, with the rights that its release needs.
@@ -183,6 +194,18 @@ mod tests {
             "[client.admin]\n\tkey = a\n\tcaps mds = \"allow *\"\n[mds.a]\n\tcaps mds = \"allow path=/\"\n";
 
         assert_eq!(file_system_users(&format!("{others}{share}")), [("client.share", share.to_owned())]);
+    }
+
+    #[test]
+    fn a_right_without_a_file_systems_name_is_for_each() {
+        let mounts_a = |caps: &str| may_mount(&format!("[client.x]\n\tcaps mds = \"{caps}\"\n"), "a");
+
+        for caps in ["allow rw fsname=a", "allow r fsname=b, allow rw fsname=a path=/c", "allow rw path=/c"] {
+            assert!(mounts_a(caps), "{caps}");
+        }
+        for caps in ["allow rw fsname=ab", "allow r fsname=b path=/a, allow rw fsname=c"] {
+            assert!(!mounts_a(caps), "{caps}");
+        }
     }
 
     #[test]

@@ -249,6 +249,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/members_hosts", "ops cloud", 30, 0.4),
     ("steward/messages", "ops mon fs", 40, 0.2),
     ("steward/mishaps", "ops mon fs tools", 80, 0.3),
+    ("steward/namesakes", "ops fs gateway", 40, 0.5),
     ("steward/other_clusters", "ops cloud", 60, 0.4),
     ("steward/restored_guest", "ops cloud host", 150, 1.0),
     ("steward/restores", "ops cloud client", 200, 0.4),

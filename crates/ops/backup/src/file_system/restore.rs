@@ -27,6 +27,8 @@ use tokio::sync::{OnceCell, Semaphore};
 const STAGING_PREFIX: &str = ".loligo-restore-";
 /// Ends the name of a staging folder that is whole, and only waits for its place.
 const WHOLE_SUFFIX: &str = ".whole";
+/// Of `volumes/GROUP/NAME/UUID`.
+const SUBVOLUME_DEPTH: usize = 4;
 
 /// Where a restore goes. Nothing is there yet, or only what an interrupted restore of that backup has left.
 pub struct Destination {
@@ -55,6 +57,12 @@ async fn is_unused<M: Mount>(fs: &Client<M>, dir: &Inode) -> Result<bool, Errno>
         }
     }
     Ok(true)
+}
+
+/// True in `volumes`, but not in its trash and its index of clones, which empty themselves.
+fn leads_to_subvolumes(path: &str) -> bool {
+    let mut names = path.split('/');
+    names.next() == Some("volumes") && !matches!(names.next(), Some("_deleting" | "_index"))
 }
 
 impl Destination {
@@ -382,20 +390,31 @@ impl Repository {
         Ok(restorer.refused.take())
     }
 
-    /// The names at the top of a saved folder that a file system's root lacks.
-    pub async fn missing_in_root<M: Mount>(
+    /// The path of a saved entry that a file system lacks: one of the root, or a subvolume. Those all lie in
+    /// one folder, so the root does not tell two file systems with subvolumes apart.
+    pub async fn first_missing<M: Mount>(
         &self,
         fs: &Client<M>,
         saved: &SavedFolder,
-    ) -> anyhow::Result<Vec<String>> {
-        let root = fs.resolve("/").await?;
+    ) -> anyhow::Result<Option<String>> {
+        let root = Folder { path: String::new(), node: saved.top.clone(), inode: fs.resolve("/").await? };
+        let mut folders = vec![(root, 1)];
 
-        let mut missing = Vec::new();
-        for node in self.entries(&saved.top).await? {
-            if find(fs, &root, &node.raw_name().unwrap_or_default()).await?.is_none() {
-                missing.push(node.name);
+        while let Some((folder, depth)) = folders.pop() {
+            for node in self.entries(&folder.node).await? {
+                let path = format!("{}{}", folder.path, node.name);
+                let is_of_subvolume = node.kind == NodeKind::Dir && leads_to_subvolumes(&path);
+                if depth > 1 && !is_of_subvolume {
+                    continue;
+                }
+
+                let found = find(fs, &folder.inode, &node.raw_name().unwrap_or_default()).await?;
+                let Some(inode) = found else { return Ok(Some(path)) };
+                if is_of_subvolume && depth < SUBVOLUME_DEPTH && inode.is_dir() {
+                    folders.push((Folder { path: path + "/", node, inode }, depth + 1));
+                }
             }
         }
-        Ok(missing)
+        Ok(None)
     }
 }

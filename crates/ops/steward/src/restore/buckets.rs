@@ -231,6 +231,17 @@ impl Restorer<'_> {
         }
 
         let Some(present) = present else {
+            let sharing = former.sharing();
+            if let Some(stranger) = strangers.iter().find(|id| sharing.names(id)) {
+                let reason = format!(
+                    "it is shared with {stranger}, who is another user here: run `loligo backup restore {} \
+                     --to bucket:NAME`, and correct its policy and ACL",
+                    backup.id.short()
+                );
+                self.report.leave_out(&backup.item, &reason);
+                return Ok(None);
+            }
+
             self.new_bucket(&saved, former, &MovedContainers::new()).await?;
             return Ok(Some(saved));
         };

@@ -6,6 +6,7 @@ use crate::file_systems::{FileSystems, split_id};
 use anyhow::{Context, ensure};
 use backup::file_system::{Destination, FileSystemSettings, SavedFolder};
 use backup::{Backup, size};
+use backup_core::Item;
 use rados::pool::ALL_NAMESPACES;
 use rados::{Cursor, Pool, Rados};
 use serde_json::json;
@@ -126,6 +127,14 @@ impl Restorer<'_> {
         Ok(())
     }
 
+    /// The names of those saved file systems that are left out although the cluster has one of that name.
+    pub(super) async fn taken_file_systems(&self, saved: &[Item]) -> anyhow::Result<Vec<String>> {
+        let present = FileSystems::read(self.cluster).await?;
+        let left_out = saved.iter().filter(|item| self.report.has_left_out(&item.to_string()));
+        let names = left_out.map(|item| split_id(&item.id).0);
+        Ok(names.filter(|name| present.find(name).is_some()).map(str::to_owned).collect())
+    }
+
     /// With its pools, unless one of its name has files.
     pub(super) async fn missing_file_system(&self, backup: &Backup) -> anyhow::Result<()> {
         let (name, _) = split_id(&backup.item.id);
@@ -154,9 +163,9 @@ impl Restorer<'_> {
         }
 
         let compared = fs_mount::with_file_system(&self.cluster.conf, name, async |fs| {
-            Ok(self.repository.missing_in_root(&fs, &saved).await)
+            Ok(self.repository.first_missing(&fs, &saved).await)
         });
-        match compared.await??.first() {
+        match compared.await?? {
             None => self.report.note(&format!("{} has files, and is left as it is", backup.item)),
             Some(missing) => {
                 let id = backup.id.short();

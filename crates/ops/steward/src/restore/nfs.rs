@@ -17,8 +17,13 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Adds the clusters and exports that are missing. An export whose folder had no backup is left out.
-    pub(super) async fn missing_nfs_exports(&self, saved: &[SavedCluster]) -> anyhow::Result<()> {
+    /// Adds the clusters and exports that are missing. An export whose folder had no backup is left out, and
+    /// so is one of the file systems `taken`.
+    pub(super) async fn missing_nfs_exports(
+        &self,
+        saved: &[SavedCluster],
+        taken: &[String],
+    ) -> anyhow::Result<()> {
         if saved.is_empty() {
             return Ok(());
         }
@@ -67,6 +72,11 @@ impl Restorer<'_> {
             for export in missing {
                 let name = format!("{id}:{}", export.pseudo);
                 let what = format!("the NFS export {name}");
+                if taken.contains(&export.fsal.fs_name) {
+                    self.report.leave_out(&what, "its file system is not restored");
+                    continue;
+                }
+
                 let apply = json!({"prefix": "nfs export apply", "cluster_id": id});
                 match self.change_nfs(apply, json!(export).to_string()).await {
                     Ok(()) => self.say_restored(Restored::new("nfs_export", &name), &what)?,

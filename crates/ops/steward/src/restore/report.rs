@@ -92,6 +92,10 @@ impl Report {
         self.not_restored.borrow_mut().push(NotRestored { item: item.to_string(), reason: reason.into() });
     }
 
+    pub(crate) fn has_left_out(&self, item: &str) -> bool {
+        self.not_restored.borrow().iter().any(|entry| entry.item == item)
+    }
+
     /// Names the parts that were left out once more. Their lines may lie far above, among those of a success.
     pub fn repeat_omissions(&self) -> anyhow::Result<()> {
         const NAMED_MAX: usize = 10;

@@ -78,21 +78,40 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// The users that may mount subvolumes, with their keys.
-    pub(super) async fn missing_file_system_users(&self, saved: &SavedSettings) -> anyhow::Result<()> {
-        self.missing_users(restorable::file_system_users(&saved.keyring)).await
+    /// The users that may mount subvolumes, with their keys. None gets a way into the file systems `taken`.
+    pub(super) async fn missing_file_system_users(
+        &self,
+        saved: &SavedSettings,
+        taken: &[String],
+    ) -> anyhow::Result<()> {
+        let mut users = Vec::new();
+        for (name, keyring) in restorable::file_system_users(&saved.keyring) {
+            match taken.iter().find(|file_system| restorable::may_mount(&keyring, file_system)) {
+                None => users.push((name, keyring)),
+                Some(_) if self.has_user(name).await? => {}
+                Some(file_system) => {
+                    let reason = format!("it could mount {file_system}, which is not restored");
+                    self.report.leave_out(&format_args!("the user {name}"), &reason);
+                }
+            }
+        }
+        self.missing_users(users).await
+    }
+
+    async fn has_user(&self, name: &str) -> anyhow::Result<bool> {
+        let get = json!({"prefix": "auth get", "entity": name}).to_string();
+        let found = monitors::command(&self.cluster.rados, &get, Default::default()).await;
+        ensure!([0, Errno::ENOENT.negated()].contains(&found.code), "cannot look for {name}: {}", found.text);
+        Ok(found.code == 0)
     }
 
     /// Each of these Ceph users comes with its section of a keyring.
     pub async fn missing_users(&self, users: Vec<(&str, String)>) -> anyhow::Result<()> {
         let rados = &self.cluster.rados;
         for (name, keyring) in users {
-            let get = json!({"prefix": "auth get", "entity": name}).to_string();
-            let found = monitors::command(rados, &get, Default::default()).await;
-            if found.code == 0 {
+            if self.has_user(name).await? {
                 continue;
             }
-            ensure!(found.code == Errno::ENOENT.negated(), "cannot look for {name}: {}", found.text);
 
             if !self.is_dry_run {
                 let import = json!({"prefix": "auth import"}).to_string();
@@ -113,6 +132,11 @@ impl Restorer<'_> {
                 if export.exists(rados).await? {
                     return Ok(());
                 }
+
+                // Its initiators would write to whatever has the image's name.
+                let image = format!("rbd:{}/{}", export.pool, export.image);
+                ensure!(!self.report.has_left_out(&image), "it waits for {image}");
+
                 if !self.is_dry_run {
                     self.ensure_pool(iscsi::POOL, "rbd").await?;
                     export.restore(rados).await?;

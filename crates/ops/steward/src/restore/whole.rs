@@ -100,6 +100,7 @@ impl Restorer<'_> {
         let mut strangers = BTreeSet::new();
         note(&"the list of S3's users", s3_users.map(|ids| strangers = ids));
 
+        let file_systems = Vec::from_iter(items.iter().filter(|item| item.kind == Kind::FileSystem).cloned());
         let mut with_disks = Vec::new();
         let mut buckets = Vec::new();
         for item in items {
@@ -133,8 +134,10 @@ impl Restorer<'_> {
             note(&backup.item, Err(error));
         }
         note(&"the list of iSCSI exports", self.missing_iscsi_exports(&saved.iscsi).await);
-        note(&"the list of NFS exports", self.missing_nfs_exports(&saved.nfs).await);
-        note(&"the list of file systems' users", self.missing_file_system_users(&saved).await);
+
+        let taken = self.taken_file_systems(&file_systems).await?;
+        note(&"the list of NFS exports", self.missing_nfs_exports(&saved.nfs, &taken).await);
+        note(&"the list of file systems' users", self.missing_file_system_users(&saved, &taken).await);
         self.publish_omissions().await?;
 
         if *cluster != self.cluster.fsid() {
