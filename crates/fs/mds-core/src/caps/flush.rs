@@ -64,6 +64,7 @@ impl State {
         }
 
         if is_report && !is_superseded {
+            self.note_last_flush(client, message);
             self.report(client, ino, message.seq, message.issue_seq, message.caps, message.wanted);
         }
 

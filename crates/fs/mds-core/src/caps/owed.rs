@@ -4,16 +4,25 @@
 //! holding `Fb`, so that readers of those snapshots wait.
 
 use crate::state::State;
-use fs_types::client::{CapReconnect, MClientSession, SessionOp};
+use fs_types::client::{CapMessageFlags, CapReconnect, MClientCaps, MClientSession, SessionOp};
 use fs_types::{Caps, ClientId, Ino};
 use std::time::Duration;
 use types::SnapId;
 
 impl State {
     pub(crate) fn await_snap_flushes(&mut self, client: ClientId, cap: &CapReconnect) {
-        if cap.snap_follows > SnapId(0) && !cap.issued.intersects(Caps::ANY_WR) {
+        // Linux also names a snapshot context for changes that no snapshot has followed.
+        let may_owe = cap.snap_follows > SnapId(0) && cap.snap_follows < self.store.newest_snap();
+        if may_owe && !cap.issued.intersects(Caps::ANY_WR) {
             self.caps.hold_for_flush(cap.ino, client, Caps::FILE_BUFFER, self.now);
             self.recovery.owed_snap_flushes.insert((client, cap.ino));
+        }
+    }
+
+    /// Flushes are repeated in their order, and each says whether one for a snapshot follows.
+    pub(super) fn note_last_flush(&mut self, client: ClientId, report: &MClientCaps) {
+        if !report.dirty.is_empty() && !report.flags.contains(CapMessageFlags::PENDING_CAPSNAP) {
+            self.recovery.owed_snap_flushes.remove(&(client, report.ino));
         }
     }
 

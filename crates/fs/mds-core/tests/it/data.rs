@@ -263,6 +263,32 @@ fn a_snapshots_reader_waits_for_the_flush_that_a_reconnect_announces() {
 }
 
 #[test]
+fn a_reconnect_that_names_the_context_of_a_plain_flush_holds_up_no_reader() {
+    for has_snapshot_elsewhere in [false, true] {
+        let mut lab = Lab::new();
+        let ino = lab.file("f", 0);
+        lab.mkdirs(&["other"]);
+        if has_snapshot_elsewhere {
+            lab.run(Op::Mksnap, "other/.snap/s").unwrap();
+        }
+        lab.wait(11);
+        lab.fail_over();
+        lab.come_back(Y);
+
+        let snap_follows = types::SnapId(1);
+        let cap = CapReconnect { ino, cap_id: lab.cap(X, ino).id, snap_follows, ..Default::default() };
+        lab.client(X).is_lying = true;
+        lab.connect(X, "allow *");
+        lab.send(X, &MClientReconnect { caps: vec![cap], ..Default::default() }, 0);
+
+        let flush = MClientCaps { snap_follows, ..lab.flush(X, ino, 100) };
+        lab.send(X, &flush, 1);
+        lab.open(Y, ino, OpenFlags::NONE);
+        assert!(lab.cap(Y, ino).caps.contains(Caps::FILE_RD), "{has_snapshot_elsewhere}");
+    }
+}
+
+#[test]
 fn a_frozen_reader_cannot_open_its_purged_file_again() {
     let mut lab = Lab::new();
     let file = lab.file("f", 1000);
