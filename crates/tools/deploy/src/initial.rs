@@ -1,6 +1,7 @@
 //! The first resources of a new cloud: flavors, networks, a security group and images. Flavors and networks
 //! have DevStack's names. Each function leaves alone what an earlier run has made.
 
+use crate::blocking::block_on;
 use anyhow::{Context, ensure};
 use cloud_api::IdOf;
 use cloud_api::compute::flavors::Flavor;
@@ -176,7 +177,7 @@ pub(crate) fn create(resource: &Resource) -> anyhow::Result<()> {
         }
     };
 
-    crate::block_on(work).map_err(|e| {
+    block_on(work).map_err(|e| {
         let next = "mend that and apply again, or take it out of [initial]; the hosts are ready";
         Failure::new(format!("cannot create {resource}: {e:#}"), next).into()
     })

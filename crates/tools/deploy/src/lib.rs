@@ -6,6 +6,7 @@
 //! (`package`).
 
 mod args;
+mod blocking;
 mod check;
 pub mod client_lib;
 pub mod cloud_needs;
@@ -33,9 +34,3 @@ pub use args::Args;
 pub use folder::is_working_folder;
 pub use run::{main, status};
 pub use session::Session;
-
-/// Runs calls of the cloud's API to their end.
-fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    tokio::task::LocalSet::new().block_on(&rt, work)
-}

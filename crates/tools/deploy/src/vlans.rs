@@ -1,5 +1,6 @@
 //! Makes the cloud's segment ranges equal to `[vlan_ranges]`. Those that somebody made by the API stay.
 
+use crate::blocking::block_on;
 use cloud_api::network::segment_ranges::SegmentRange;
 use cloud_client::{Api, Openrc};
 use deploy_core::vlans::VlanRanges;
@@ -28,7 +29,7 @@ async fn replace(api: &Api, desired: &VlanRanges) -> anyhow::Result<()> {
 /// Does so with the working folder's login.
 pub(crate) fn apply(desired: &VlanRanges) -> anyhow::Result<()> {
     let work = async { replace(&Openrc::read(Path::new(files::OPENRC))?.open().await?, desired).await };
-    crate::block_on(work).map_err(|e| {
+    block_on(work).map_err(|e| {
         let next = "mend that and apply again, or take [vlan_ranges] out; the hosts are ready";
         Failure::new(format!("cannot set the VLAN ranges: {e:#}"), next).into()
     })

@@ -3,6 +3,7 @@
 use super::cluster::Ceph;
 use super::system::{entries, exists, give, in_memory, put, read_trimmed, say};
 use super::{setup, units};
+use crate::blocking::block_on;
 use crate::cloud_needs::{COMPUTE_PACKAGES, POOLS, optional_packages, users};
 use crate::data_pools;
 use crate::wire::{Files, Level};
@@ -180,7 +181,7 @@ fn as_admin<T>(
     work: impl AsyncFnOnce(Api) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let openrc = in_memory(openrc)?;
-    crate::block_on(async {
+    block_on(async {
         let api = Api::log_in(at, openrc.path()).await;
         work(api.context("the working folder's openrc does not log in")?).await
     })

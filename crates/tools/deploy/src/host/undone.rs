@@ -8,6 +8,7 @@ use super::members::query;
 use super::replicas::{self, DEFAULT_RULE};
 use super::system::{exists, in_memory, put, read_trimmed, say};
 use super::{compute, gateways};
+use crate::blocking::block_on;
 use crate::operator_user;
 use crate::wire::{Files, Level};
 use anyhow::Context;
@@ -157,7 +158,7 @@ fn s3_endpoints(openrc: &str) -> anyhow::Result<Settings> {
         anyhow::Ok(settings)
     };
 
-    crate::block_on(read)
+    block_on(read)
 }
 
 /// The steward's settings and S3's limits are not here: the cluster has notes of its own for those.
