@@ -129,7 +129,9 @@ def test_an_object_without_its_data_is_left_out_by_name(store, project, files):
     assert project.swift("GET", f"{files}-restored").decode().split() == ["whole"]
 
 
-def test_the_last_backup_of_a_lost_object_outlasts_a_run_in_which_its_bucket_fails(store, project, files, name):
+def test_the_last_backup_of_a_lost_object_outlasts_a_run_in_which_its_bucket_fails(store, project, files):
+    name = "lost-object"
+
     def fail(pattern):
         await_next_second(time.time())
         loligo_refuses(1, pattern, "schedule run", name)
