@@ -22,7 +22,7 @@ use levels::{Level, StorageLevel};
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_ops::snap::SnapMapper;
 use serde_json::Value;
-use types::{Epoch, Fsid, HObject, OsdId, SnapId, SpgId};
+use types::{Epoch, Fsid, HObject, OsdId, ShardId, SnapId, SpgId};
 
 /// The metadata of a stored PG.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -74,7 +74,8 @@ impl StoredPg {
 
         // The log does not say which objects this copy lacks. Other copies would keep them, and later changes
         // would give other bytes there. So the PG begins anew, which makes backfill compare every object.
-        if self.info.is_incomplete() {
+        // A shard cannot begin anew, since it serves only together with the others.
+        if self.info.is_incomplete() && self.info.pgid.shard == ShardId::NO_SHARD {
             self.info.history.epoch_created = epoch;
             families::reconcile(store, self.info.pgid, &self.missing, &mut txn);
         }

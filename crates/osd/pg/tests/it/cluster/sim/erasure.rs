@@ -3,6 +3,8 @@
 
 use super::{Opts, Sim, contents};
 use crate::cluster::store::CrashStore;
+use objstore::{CommitToken, ObjectStore};
+use pg::offline::StoredPg;
 use pg::{ErasurePool, Planted};
 use types::OsdId;
 
@@ -77,6 +79,38 @@ fn reads_go_round_damaged_shards_and_wait_for_the_device() {
             seed,
             Opts { corrupt: true, chaos: 3, miss_every: seed % 3, remap: false, ..opts(seed) },
         );
+    }
+}
+
+#[test]
+fn a_partial_shard_that_is_marked_complete_serves_beside_the_whole_ones() {
+    for marked in [&[2][..], &[0, 2]] {
+        let mut sim = Sim::new(1, Opts { min_size: 2, remap: false, ..opts(0) });
+        sim.create_anew(0);
+        sim.run_until("clean", Sim::quiet);
+        sim.write_many(5);
+        sim.come_to_rest();
+
+        sim.kill(1);
+        for &n in marked {
+            sim.kill(n);
+            sim.come_to_rest();
+
+            let pgid = sim.pgid(n);
+            let epoch = sim.newest();
+            let store = &mut sim.nodes[n].store;
+            let txn = StoredPg::load(store, pgid).unwrap().mark_incomplete();
+            store.queue(txn, CommitToken(0)).unwrap();
+            store.commit_one();
+
+            let txn = StoredPg::load(store, pgid).unwrap().mark_complete(store, epoch);
+            store.queue(txn, CommitToken(0)).unwrap();
+            store.commit_one();
+        }
+
+        marked.iter().for_each(|n| sim.restart(*n));
+        sim.come_to_rest();
+        sim.check_many(5);
     }
 }
 
