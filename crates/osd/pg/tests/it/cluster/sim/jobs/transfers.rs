@@ -5,7 +5,7 @@ use super::{COLL, OBJECTS, Opts, Sim};
 use messages::{AllocHint, OpCode, OsdOp};
 use objstore::{CommitToken, ObjectStore, StoreStatfs, TxnOp};
 use osd_ops::ObjectInfo;
-use pg::{ErasurePool, PgConfig, PgMsg};
+use pg::{ErasurePool, PgConfig, PgMsg, op_flags};
 use types::{Errno, SnapId};
 
 const UNIT: usize = 4096;
@@ -247,6 +247,29 @@ fn a_copy_that_was_away_recovers_beyond_backfillfull() {
     sim.degrade();
     sim.finish();
     assert_eq!(sim.jobs.starts(2).len(), OBJECTS);
+}
+
+#[test]
+fn a_copy_that_has_undone_its_last_write_recovers_beyond_backfillfull() {
+    let mut sim = Sim::new(1, Opts { size: 2, min_size: 1, ..Opts::default() });
+    sim.place_on(&[0, 1]);
+    sim.create_anew(0);
+    sim.run_until("clean", Sim::quiet);
+    sim.put("o", "old");
+
+    // Only the primary gets this write.
+    sim.crash(1);
+    sim.request(Sim::object("o"), OsdOp::write_full("new".into()), op_flags::WRITE);
+    sim.come_to_rest();
+    sim.kill(0);
+    sim.restart(1);
+    sim.come_to_rest();
+    sim.declare_lost(0);
+    sim.replies.clear();
+    assert_eq!(sim.read("o"), Ok("old".to_owned()));
+
+    sim.nodes[0].store.space = backfillfull();
+    sim.reunite();
 }
 
 #[test]
