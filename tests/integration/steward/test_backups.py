@@ -220,6 +220,18 @@ def test_a_store_opens_only_with_its_key(store):
     loligo_refuses(1, "key does not open", "backup list --store here --key-file other")
 
 
+def test_the_local_store_keeps_its_key():
+    """As when `deploy apply` has made a new one, in a working folder that lacked the file."""
+    loligo("backup store add own --url local --key-file first")
+
+    loligo_refuses(1, "own has another key", "backup store add own --url local --key-file second")
+    assert not Path("second").exists()
+
+    loligo("backup store add own --url local --key-file first")
+    assert json.loads(loligo("ceph config-key get steward/stores/own"))["key"] == Path("first").read_text().strip()
+    loligo("backup store remove own")
+
+
 def test_no_store_is_made_in_an_empty_mount_point(store, pool, tmp_path):
     loligo("rbd create --size 4M", f"{pool}/one")
     Store(tmp_path / "unmounted", store.key).refuses("has no repository", "create", f"rbd:{pool}/one")

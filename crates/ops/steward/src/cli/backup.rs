@@ -290,20 +290,32 @@ pub(super) async fn open(settings: &StoreSettings) -> anyhow::Result<Repository>
 /// empty mount point would hide that the backups are out of reach.
 pub(crate) async fn prepare(settings: &StoreSettings, present: &Settings) -> anyhow::Result<()> {
     if settings.url == LOCAL_STORE {
-        return Ok(());
+        return check_local_key(&settings.key, present);
     }
 
-    let image_spec = settings.url.trim_end_matches('/');
+    let url = settings.url.trim_end_matches('/');
     if let Some(name) = present.store_at(&settings.url) {
         open(settings).await.with_context(|| {
             format!(
-                "{image_spec} is the cluster's store {name}, and does not open. Check its key, and that it is mounted. \
+                "{url} is the cluster's store {name}, and does not open. Check its key, and that it is mounted. \
                  To begin anew there, remove the store first"
             )
         })?;
     } else {
         Repository::open_or_create(jobs::store(settings, PACKAGE_FOLDER.as_ref())?, &settings.key).await?;
     }
+    Ok(())
+}
+
+/// The local repositories are on the stewards' hosts, so the cluster's key is all that can be compared.
+fn check_local_key(key: &str, present: &Settings) -> anyhow::Result<()> {
+    let Some(name) = present.store_at(LOCAL_STORE) else { return Ok(()) };
+    ensure!(
+        present.stores[name].key == key,
+        "the cluster's store {name} has another key, and its backups open only with that one. Put it into the key \
+         file: `loligo ceph config-key get {}` shows it",
+        StoreSettings::key(name)
+    );
     Ok(())
 }
 
