@@ -15,13 +15,17 @@ from harness.wait import LIMIT_SECONDS, wait_until
 NETWORK = "/network/v2.0"
 
 
+def create(login, kind, **fields):
+    return login.ok("POST", f"{NETWORK}/{kind}s", {kind: fields})[kind]["id"]
+
+
 class Upload:
     """A member's VM with two disks, of which the OVF asks 3 GiB for the second."""
 
     def __init__(self, member: Login, folder: Path) -> None:
         self.client = Client(member.address, member.openrc["OS_USERNAME"], member.openrc["OS_PASSWORD"])
-        self.network = member.ok("POST", f"{NETWORK}/networks", {"network": {}})["network"]["id"]
-        member.ok("POST", f"{NETWORK}/subnets", {"subnet": {"network_id": self.network, "cidr": "10.0.0.0/24", "ip_version": 4}})
+        self.network = create(member, "network")
+        self.subnet = create(member, "subnet", network_id=self.network, cidr="10.0.0.0/24", ip_version=4)
 
         disks = [make_raw(folder / "root", 10 * MIB), make_raw(folder / "data", 5 * MIB)]
         self.ovf = Vm("books", disks).as_ovf(folder / "vm")
@@ -75,3 +79,37 @@ def test_a_raw_disk_that_was_cut_off_before_its_packing_is_refused(member: Login
 
     assert "disk0.img is cut off" in upload.send().getresponse().read().decode()
     assert member.all("server") == []
+
+
+def former_port(member, upload):
+    """What an earlier import leaves when its server is deleted."""
+    fields = {"description": "Of an imported VM", "fixed_ips": [{"ip_address": "10.0.0.9"}]}
+    return create(member, "port", network_id=upload.network, **fields)
+
+
+def test_a_former_port_goes_only_when_the_disks_have_arrived(member, upload):
+    port = former_port(member, upload)
+
+    assert "data-ready" in upload.send(head="1", address1="10.0.0.9").getresponse().read().decode()
+    member.ok("GET", f"{NETWORK}/ports/{port}")
+
+    upload.send(address1="10.0.0.9").getresponse().read()
+    [successor] = member.ok("GET", f"{NETWORK}/ports?network_id={upload.network}&fixed_ips=ip_address=10.0.0.9")["ports"]
+    assert successor["name"] == "books-ethernet0"
+
+
+@pytest.mark.parametrize("is_forwarded", [False, True])
+def test_a_former_port_stays_while_a_floating_ip_leads_to_it(member, upload, is_forwarded):
+    port = former_port(member, upload)
+    [public] = member.ok("GET", f"{NETWORK}/networks?router:external=true&name=public")["networks"]
+    router = create(member, "router", external_gateway_info={"network_id": public["id"]})
+    member.ok("PUT", f"{NETWORK}/routers/{router}/add_router_interface", {"subnet_id": upload.subnet})
+
+    address = create(member, "floatingip", floating_network_id=public["id"], port_id=None if is_forwarded else port)
+    if is_forwarded:
+        inside = {"internal_port_id": port, "internal_ip_address": "10.0.0.9", "internal_port": 22}
+        forwarding = {"port_forwarding": {"protocol": "tcp", "external_port": 2222, **inside}}
+        member.ok("POST", f"{NETWORK}/floatingips/{address}/port_forwardings", forwarding)
+
+    assert "still leads to the port" in upload.send(address1="10.0.0.9").getresponse().read().decode()
+    member.ok("GET", f"{NETWORK}/ports/{port}")

@@ -243,7 +243,8 @@ async fn delete_port(s: &Session, visit: &Visit, network: &Network, id: &IdOf<Po
 
     let addresses = Cell::list([Cell::code(address_of(&port)), Cell::code(&port.mac_address)]);
     let (page, form) = NETWORKS.item_form(visit, network, "Delete port", []);
-    let warning = "No server has this port. Its addresses become free for others.";
+    let warning = "No server has this port. Its addresses become free for others. A floating IP that leads to it is \
+                   disconnected, and its port forwardings are deleted.";
     submit(page, form.confirm(warning, vec![addresses]).danger(), async |_| {
         s.api.delete(id).await?;
         Ok(NETWORKS.url_of(&network.id))

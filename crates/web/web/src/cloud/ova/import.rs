@@ -61,7 +61,7 @@ pub async fn check(s: &Session, guest: &Guest, order: &Order) -> Result<(), Faul
     }
 
     let mut ports = Vec::new();
-    let tried = order.create_ports(s, &mut ports).await;
+    let tried = order.try_ports(s, &mut ports).await;
     delete_ports(s, &ports).await;
     tried?;
 

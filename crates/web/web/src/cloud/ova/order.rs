@@ -6,10 +6,12 @@ use crate::cloud::resource::name_field;
 use crate::cloud::session::Session;
 use crate::format::bytes;
 use crate::{Field, Form};
-use cloud_api::IdOf;
 use cloud_api::compute::flavors::Flavor;
+use cloud_api::network::floating::FloatingIp;
+use cloud_api::network::forwarding::PortForwarding;
 use cloud_api::network::networks::Network;
 use cloud_api::network::ports::Port;
+use cloud_api::{Decode, IdOf};
 use cloud_client::FlavorSpec;
 use http_core::Fault;
 use serde_json::{Map, Value, json};
@@ -250,6 +252,18 @@ fn is_in_the_way(port: &Port, fields: &Map<String, Value>) -> bool {
         && (*field("mac_address") == port.mac_address || has_address)
 }
 
+fn leads_to(address: &FloatingIp, port: &Port) -> bool {
+    let mut forwardings =
+        address.port_forwardings.iter().filter_map(|json| PortForwarding::decode(json, 0).ok());
+    address.port_id.as_ref() == Some(&port.id)
+        || forwardings.any(|forwarding| forwarding.internal_port_id == port.id.as_str())
+}
+
+async fn create_port(s: &Session, card: usize, fields: &Map<String, Value>) -> Result<IdOf<Port>, Fault> {
+    let created = s.api.recreate_port(fields.clone()).await.map_err(Fault::from);
+    created.map_err(|fault| Fault::new(fault.status, format!("Card {card}: {}", fault.message)))
+}
+
 impl Order {
     /// Makes the private flavor of the VM's size, unless an earlier import has, and lets the project use it.
     pub async fn provide_flavor(&self, s: &Session) -> Result<(), Fault> {
@@ -275,26 +289,47 @@ impl Order {
         Ok(())
     }
 
-    /// A VM that is imported again must get the addresses of its deleted server.
-    async fn delete_former_ports(&self, s: &Session) -> Result<(), Fault> {
-        for port in s.api.list::<Port>(&[("project_id", s.project_id())]).await? {
+    /// The unused ports of earlier imports that have this VM's addresses. A VM that is imported again must get
+    /// those of its deleted server.
+    async fn former_ports(&self, s: &Session) -> Result<Vec<Port>, Fault> {
+        let mut ports = s.api.list::<Port>(&[("project_id", s.project_id())]).await?;
+        ports.retain(|port| {
             let is_former = port.standard.description == PORT_DESCRIPTION && port.device_id.is_empty();
-            if is_former && self.ports.iter().any(|fields| is_in_the_way(&port, fields)) {
-                s.api.delete(&port.id).await?;
+            is_former && self.ports.iter().any(|fields| is_in_the_way(port, fields))
+        });
+
+        // Deleting a port would disconnect its floating IP, and delete its forwardings.
+        for address in all::<FloatingIp>(s).await? {
+            if let Some(port) = ports.iter().find(|port| leads_to(&address, port)) {
+                return Err(Fault::conflict(format!(
+                    "The floating IP {} still leads to the port with the MAC address {}, which an earlier import has \
+                     left. This VM needs its addresses: delete the port on its network's page, or choose others.",
+                    address.floating_ip_address, port.mac_address
+                )));
+            }
+        }
+        Ok(ports)
+    }
+
+    /// Makes the ports that no former one is in the way of. Those that exist are in `made`, also after a refusal.
+    pub async fn try_ports(&self, s: &Session, made: &mut Vec<IdOf<Port>>) -> Result<(), Fault> {
+        let former = self.former_ports(s).await?;
+        for (number, fields) in (1..).zip(&self.ports) {
+            if !former.iter().any(|port| is_in_the_way(port, fields)) {
+                made.push(create_port(s, number, fields).await?);
             }
         }
         Ok(())
     }
 
-    /// Makes the ports. Those that exist are in `made`, also after a refusal.
+    /// Makes all ports, in place of former ones. Those that exist are in `made`, also after a refusal.
     pub async fn create_ports(&self, s: &Session, made: &mut Vec<IdOf<Port>>) -> Result<(), Fault> {
-        self.delete_former_ports(s).await?;
+        for port in self.former_ports(s).await? {
+            s.api.delete(&port.id).await?;
+        }
+
         for (number, fields) in (1..).zip(&self.ports) {
-            let created = s.api.recreate_port(fields.clone()).await.map_err(Fault::from);
-            made.push(
-                created
-                    .map_err(|fault| Fault::new(fault.status, format!("Card {number}: {}", fault.message)))?,
-            );
+            made.push(create_port(s, number, fields).await?);
         }
         Ok(())
     }
