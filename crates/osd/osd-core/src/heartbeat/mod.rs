@@ -460,11 +460,6 @@ impl Heartbeats {
         out.push(HbAction::ReportFailed { osd, failed_for: now.since(since), immediate: true });
     }
 
-    /// Failures reported and not taken back: what must be said again to a new monitor.
-    pub fn reported(&self) -> impl Iterator<Item = OsdId> + '_ {
-        self.peers.iter().filter(|(_, p)| p.reported.is_some()).map(|(osd, _)| *osd)
-    }
-
     /// Forgets the pings that have no answer: each peer has its whole grace again.
     pub fn forget_pings(&mut self) {
         for side in self.peers.values_mut().flat_map(|p| &mut p.sides) {

@@ -2,7 +2,7 @@
 
 use super::line::Line;
 use super::planner::Planner;
-use crate::facts::{Host, Package};
+use crate::facts::Host;
 use crate::failure::Failure;
 use crate::spec::{HostSpec, Role, Spec};
 use crate::step::{Daemon, Step};
@@ -48,9 +48,7 @@ impl Planner<'_> {
     pub(super) fn keep_file(&mut self, spec: &Spec) -> Result<(), Failure> {
         let is_kept =
             self.world.cluster().and_then(|cluster| cluster.applied_file.as_ref()) == Some(&spec.text);
-        let has_other_build =
-            |name: &String| self.world.host(name).is_ok_and(|host| host.package == Package::Other);
-        if is_kept || spec.hosts.keys().any(has_other_build) {
+        if is_kept || self.has_other_build(spec) {
             return Ok(());
         }
 

@@ -1,7 +1,6 @@
 //! The part of `deploy apply` for the Ceph user by which the cloud's web page changes the cluster.
 
 use super::planner::{Planner, Stage};
-use crate::facts::Package;
 use crate::failure::Failure;
 use crate::files;
 use crate::spec::{Role, Spec};
@@ -10,9 +9,7 @@ use crate::step::Step;
 impl Planner<'_> {
     /// Gives the key to the cloud's nodes, or takes it back. A running cloud notices both.
     pub(super) fn operator_tab(&mut self, spec: &Spec) -> Result<(), Failure> {
-        // Another build may lack these steps. `apply` has warned of it.
-        let is_other = |name: &String| self.world.host(name).is_ok_and(|host| host.package == Package::Other);
-        if spec.with(Role::Cloud).next().is_none() || spec.hosts.keys().any(is_other) {
+        if spec.with(Role::Cloud).next().is_none() || self.has_other_build(spec) {
             return Ok(());
         }
 

@@ -1,11 +1,12 @@
 //! [`Planner`]: a plan that grows, with the changes that it will have made so far.
 
 use crate::conf::Conf;
-use crate::facts::{Cluster, World};
+use crate::facts::{Cluster, Package, World};
 use crate::failure::Failure;
 use crate::files;
 use crate::initial::Resource;
 use crate::reserved::Config;
+use crate::spec::Spec;
 use crate::step::Step;
 use crate::vlans::VlanRanges;
 use core::net::IpAddr;
@@ -161,6 +162,11 @@ impl<'w> Planner<'w> {
     pub(super) fn at_monitor(&mut self, step: Step) -> Result<(), Failure> {
         let host = self.monitor_host()?;
         self.alone(&host, step)
+    }
+
+    /// True if a host of the file has another build, which may lack a step. `apply` warns of that.
+    pub(super) fn has_other_build(&self, spec: &Spec) -> bool {
+        spec.hosts.keys().any(|name| self.world.host(name).is_ok_and(|host| host.package == Package::Other))
     }
 
     pub(super) fn warn(&mut self, host: &str, text: impl Into<String>) {

@@ -1,7 +1,6 @@
 //! The part of `deploy apply` for the stewards, and the restore of a cloud from a backup.
 
 use super::planner::{Planner, Stage};
-use crate::facts::Package;
 use crate::failure::Failure;
 use crate::files;
 use crate::spec::{Role, Spec};
@@ -61,12 +60,7 @@ impl Planner<'_> {
         spec: &Spec,
         dashboards: Vec<(String, SocketAddr)>,
     ) -> Result<(), Failure> {
-        // Another build may lack the steward. `apply` has warned of it.
-        if spec
-            .hosts
-            .keys()
-            .any(|name| self.world.host(name).is_ok_and(|host| host.package == Package::Other))
-        {
+        if self.has_other_build(spec) {
             return Ok(());
         }
 
