@@ -636,8 +636,8 @@ impl Pg {
         if self.missing.is_empty() {
             self.info.last_complete = self.info.last_update;
         } else if self.info.last_complete == self.info.last_update {
-            // Something went missing at the newest version: never look complete. This lies before every entry, but
-            // is not zero, which marks a new copy.
+            // Something went missing at the newest version: never look complete. This lies before every
+            // entry, but is not zero, which marks a new copy.
             self.info.last_complete = EVersion::new(0, 1);
         }
     }

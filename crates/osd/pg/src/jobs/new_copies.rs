@@ -13,7 +13,7 @@ use types::{EVersion, HObject};
 impl Pg {
     /// Notes which copies have never been complete, and forgets those that have become so.
     pub(crate) fn track_new_copies(&mut self, ctx: &PgCtx<'_>) {
-        // They are looked for only once in an interval, because a repair at an OSD of 0.5 zeroes `last_complete` too.
+        // They are looked for once in an interval, because 0.5 also zeroes `last_complete` for a repair.
         let mut copies = self.primary.transfers.new_copies.take().unwrap_or_else(|| {
             let is_new =
                 |copy: &Member| self.info_of(*copy).is_some_and(|i| i.last_complete == EVersion::ZERO);

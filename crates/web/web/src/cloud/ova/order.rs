@@ -289,8 +289,8 @@ impl Order {
         Ok(())
     }
 
-    /// The unused ports of earlier imports that have this VM's addresses. A VM that is imported again must get
-    /// those of its deleted server.
+    /// The unused ports of earlier imports that have this VM's addresses. A VM that is imported again must
+    /// get those of its deleted server.
     async fn former_ports(&self, s: &Session) -> Result<Vec<Port>, Fault> {
         let mut ports = s.api.list::<Port>(&[("project_id", s.project_id())]).await?;
         ports.retain(|port| {
@@ -311,7 +311,7 @@ impl Order {
         Ok(ports)
     }
 
-    /// Makes the ports that no former one is in the way of. Those that exist are in `made`, also after a refusal.
+    /// Like [`Order::create_ports`], but it deletes nothing: it leaves out the cards with a former port.
     pub async fn try_ports(&self, s: &Session, made: &mut Vec<IdOf<Port>>) -> Result<(), Fault> {
         let former = self.former_ports(s).await?;
         for (number, fields) in (1..).zip(&self.ports) {
