@@ -165,7 +165,12 @@ impl Pg {
         let stored = local.into_iter().filter_map(|(oid, version)| Some((oid, version?)));
         for (oid, need) in stored.chain(self.missing.family(&head).map(|(o, item)| (o.clone(), item.need))) {
             let theirs = there.remove(&oid);
-            if theirs != Some(need) || self.missing.contains(&oid) {
+
+            // An object is also unfound while too few of its shards are up. A shard that counted as missing
+            // would never be read again, so the others could not bring the object back.
+            let is_bad = self.primary.bad_sources.get(&oid).is_some_and(|bad| bad.contains(&peer));
+            let is_good_shard = self.backend.striping().is_some() && !is_bad;
+            if theirs != Some(need) || (self.missing.contains(&oid) && !is_good_shard) {
                 let item = MissingItem { need, have: theirs.filter(|have| *have < need).unwrap_or_default() };
                 self.primary.peer_missing.entry(peer).or_default().set(oid.clone(), item.clone());
                 missing.set(oid, item);

@@ -69,6 +69,13 @@ fn a_disk_is_replaced_whose_osd_has_just_asked_to_boot() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
+fn backfill_keeps_its_targets_shard_of_an_object_that_is_unfound_for_a_while() {
+    let outcome = guard(57_512_010_046, Options { cruel: true, erasure: true, ..Options::default() });
+    assert_eq!(outcome.violation, None);
+}
+
+#[test]
 fn a_failed_host_costs_three_seconds() {
     for seed in testkit::seeds([1]) {
         let outcome = guard(seed, Options { outages: true, ..Options::default() });
