@@ -114,6 +114,19 @@ impl State {
         !snaps.iter().any(|snap| *snap > flush.snap_follows && snap <= newer)
     }
 
+    /// True when a snapshot's flush would change the present version, although its client has given up `Ax`.
+    /// The client flushed its mode and owner then, and another may have changed them since.
+    fn has_outdated_mode(&self, client: ClientId, flush: &MClientCaps) -> bool {
+        let ino = flush.ino;
+        if self.caps.get(ino, client).is_some_and(|cap| cap.held.contains(Caps::AUTH_EXCL)) {
+            return false;
+        }
+
+        let snaps = self.store.snap_context(ino).snaps;
+        let next = snaps.iter().filter(|snap| **snap > flush.snap_follows).min();
+        next.zip(self.store.node(ino)).is_some_and(|(snap, node)| *snap >= node.first())
+    }
+
     fn report(&mut self, client: ClientId, ino: Ino, seq: u32, issue_seq: u32, caps: Caps, mut wanted: Caps) {
         // A client with a cap opens files without a request, so this is where its right to write is checked.
         let added = wanted - self.caps.get(ino, client).map_or(Caps::NONE, |cap| cap.wanted);
@@ -135,6 +148,10 @@ impl State {
         let is_repeat =
             self.store.session(client).is_some_and(|session| session.completed_flushes.contains(&tid));
         let mut dirty = (message.dirty & Caps::ANY_WR).when(!is_repeat);
+        if !is_head && self.has_outdated_mode(client, message) {
+            dirty -= Caps::AUTH_EXCL;
+        }
+
         if !dirty.is_empty()
             && let Some(reason) = self.flush_refusal(client, inode, message)
         {

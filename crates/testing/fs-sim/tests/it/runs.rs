@@ -18,6 +18,11 @@ fn a_file_system_keeps_its_promises_under_faults() {
 }
 
 #[test]
+fn a_late_flush_for_a_removed_snapshot_leaves_another_clients_mode() {
+    assert_eq!(run(57_512_011_190, &Options::default()).violation, None);
+}
+
+#[test]
 #[ignore = "the long tier's job planted/fs"]
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
