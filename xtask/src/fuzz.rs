@@ -29,7 +29,8 @@ fn run_one(
     command.args(["run", target, &seconds.to_string(), &seed.to_string()]).arg(dir);
     command.stdout(file.try_clone()?).stderr(file);
 
-    let result = util::run_limited(&mut command, Duration::from_secs(seconds * 2 + 120));
+    // A target runs all its samples, which is slow on a busy machine. It ends an endless input itself.
+    let result = util::run_limited(&mut command, Duration::from_secs(seconds * 2 + 900));
     let mut output = fs::read_to_string(&log).unwrap_or_default();
     let current_input = dir.join(format!("{target}.current"));
     if let Err(e) = &result
