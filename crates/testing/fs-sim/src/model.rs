@@ -90,6 +90,9 @@ struct Change {
     /// Even its author's death may not undo it: another client has read it, or it wrote data to the OSD, from
     /// which the MDS must recover the size.
     must_survive: bool,
+    /// It was under way when the size that it builds on came into doubt. If a truncation is undone, a write
+    /// may lie within the former size, and leave that as it is.
+    may_leave_size: bool,
     /// If the author buffered it: the newest snapshot id that it knew.
     buffered_after: Option<u64>,
 }
@@ -151,6 +154,7 @@ impl Model {
             completed: None,
             fate,
             must_survive: false,
+            may_leave_size: false,
             buffered_after: None,
         };
 
@@ -191,10 +195,21 @@ impl Model {
 
     /// A client has died or is evicted.
     pub fn doubt(&mut self, author: u64) {
+        let mut sizes = BTreeSet::new();
         for id in &self.open {
-            if self.changes[*id].author == author {
-                self.changes[*id].fate = Fate::InDoubt;
+            let change = &mut self.changes[*id];
+            if change.author == author {
+                change.fate = Fate::InDoubt;
+                sizes.extend(
+                    change.writes.iter().map(|(key, _)| *key).filter(|key| matches!(key, Key::Size(_))),
+                );
             }
+        }
+
+        for id in &self.open {
+            let change = &mut self.changes[*id];
+            let builds_on_it = change.writes.iter().any(|(key, _)| sizes.contains(key));
+            change.may_leave_size |= change.author != author && change.completed.is_none() && builds_on_it;
         }
     }
 
@@ -253,7 +268,8 @@ impl Model {
         let mut values = Vec::new();
         for (change, value) in self.history(key).filter(|(change, _)| is_early(change)) {
             values.push(value);
-            if is_certain(change) && change.completed.is_some_and(|end| end <= since) {
+            let has_ended = change.completed.is_some_and(|end| end <= since);
+            if is_certain(change) && has_ended && !change.may_leave_size {
                 return values;
             }
         }
