@@ -16,10 +16,10 @@ pub(crate) async fn audit(client: &Client, all: &Model, mirrored: Option<&Mirror
     }
 
     let images = all.images.borrow().clone();
-    for image in images.iter().rev() {
+    for (at, image) in images.iter().enumerate().rev() {
         // An image that stays closed fails its audit below.
         let _ = restore(client, image).await;
-        migration::finish(client, image).await?;
+        migration::finish(client, image, &images[at + 1..]).await?;
     }
     for image in &images {
         client.world().trace(|| format!("AUDIT of {}", image.name));

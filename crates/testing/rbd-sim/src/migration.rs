@@ -3,7 +3,8 @@
 use crate::actions::draw_create;
 use crate::client::Client;
 use crate::model::{ImageModel, ORDER};
-use rbd_core::{Create, migration};
+use rbd_core::{Create, Image, Open, migration};
+use std::rc::Rc;
 use types::Errno;
 use types::rbd::feature;
 
@@ -42,8 +43,12 @@ pub(crate) async fn migrate(client: &Client, image: &ImageModel) -> Result<(), E
     commit(client, image).await
 }
 
-/// Whatever was interrupted, a commit or an abort must end the migration.
-pub(crate) async fn finish(client: &Client, image: &ImageModel) -> Result<(), String> {
+/// Whatever was interrupted, a commit or an abort must end the migration. `newer` has the image's clones.
+pub(crate) async fn finish(
+    client: &Client,
+    image: &ImageModel,
+    newer: &[Rc<ImageModel>],
+) -> Result<(), String> {
     let pool = client.pool(image.site.get());
     if migration::status(&pool, &image.name).await.is_err() {
         return Ok(());
@@ -52,5 +57,23 @@ pub(crate) async fn finish(client: &Client, image: &ImageModel) -> Result<(), St
     let executed = execute(client, image).await;
     let Err(committed) = commit(client, image).await else { return Ok(()) };
     let Err(aborted) = abort(client, image).await else { return Ok(()) };
+
+    // Each side may have clones of a snapshot that the other lacks. Both refusals then say to flatten them.
+    if (committed, aborted) == (Errno::EBUSY, Errno::EBUSY) {
+        for clone in newer {
+            // Most of these images have no parent.
+            let _ = flatten(client, clone).await;
+        }
+        if commit(client, image).await.is_ok() {
+            return Ok(());
+        }
+    }
+
     Err(format!("{} stays migrating: execute {executed:?}, commit {committed}, abort {aborted}", image.name))
+}
+
+async fn flatten(client: &Client, clone: &ImageModel) -> Result<(), Errno> {
+    let image = Image::open(&client.pool(clone.site.get()), &clone.name, &Open::default()).await?;
+    let flattened = image.flatten(|_, _| ()).await;
+    image.close().await.and(flattened)
 }

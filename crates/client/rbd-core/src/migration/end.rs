@@ -43,7 +43,10 @@ async fn remove_source<R: Host>(pair: &Pair<R>, progress: &impl Fn(u64, u64)) ->
 
         hand_over_clones(pair).await?;
         if source.with_image(async |image| Ok(has_clones(image, |_| true).await?)).await? {
-            return refuse(Errno::EBUSY, "the source has clones of a snapshot that the target lacks");
+            return refuse(
+                Errno::EBUSY,
+                "the source has clones of a snapshot that the target lacks. Flatten them",
+            );
         }
 
         directory::begin_removal(&source.pool, &source.id).await?;

@@ -8,3 +8,8 @@ fn shared_images_keep_their_promises_under_faults() {
         assert_eq!(run(seed, &Options::default()).violation, None, "cargo xtask sim --rbd --seed {seed}");
     }
 }
+
+#[test]
+fn a_migration_with_clones_at_both_sides_ends_when_they_are_flattened() {
+    assert_eq!(run(80_266_221_536, &Options::default()).violation, None);
+}
