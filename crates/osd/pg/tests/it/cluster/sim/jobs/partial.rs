@@ -8,7 +8,7 @@ use objstore::{CommitToken, ObjectStore, StoreStatfs, TxnOp};
 use osd_ops::ObjectInfo;
 use osd_ops::info::OI_ATTR;
 use pg::msg::Push;
-use pg::{PgConfig, PgMsg, Planted};
+use pg::{PgConfig, PgMsg, Planted, state};
 use rng::Rng;
 use types::{EVersion, SnapId};
 
@@ -56,7 +56,9 @@ impl Sim {
     fn stop(&mut self, n: usize) {
         self.until("an idle PG", Sim::quiet);
         self.kill(n);
-        self.until_state("active+undersized+degraded");
+
+        // A PG without objects is not degraded.
+        self.until("an undersized PG", |sim| state::name(sim.bits()).starts_with("active+undersized"));
     }
 
     fn overwrite(&mut self, units: impl IntoIterator<Item = u64>) {
