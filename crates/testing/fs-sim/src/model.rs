@@ -90,8 +90,9 @@ struct Change {
     /// Even its author's death may not undo it: another client has read it, or it wrote data to the OSD, from
     /// which the MDS must recover the size.
     must_survive: bool,
-    /// It was under way when the size that it builds on came into doubt. If a truncation is undone, a write
-    /// may lie within the former size, and leave that as it is.
+    is_truncation: bool,
+    /// A write that was under way when a truncation of its file came into doubt. If that is undone, the write
+    /// may lie within the former size, and leave it as it is.
     may_leave_size: bool,
     /// If the author buffered it: the newest snapshot id that it knew.
     buffered_after: Option<u64>,
@@ -154,6 +155,7 @@ impl Model {
             completed: None,
             fate,
             must_survive: false,
+            is_truncation: false,
             may_leave_size: false,
             buffered_after: None,
         };
@@ -161,6 +163,11 @@ impl Model {
         self.changes.push(change);
         self.open.insert(id);
         id
+    }
+
+    /// The change sets a file's size, whatever that was. A write only raises it.
+    pub fn mark_truncation(&mut self, id: ChangeId) {
+        self.changes[id].is_truncation = true;
     }
 
     /// The author holds the change in its cache, and knows the snapshots up to this id.
@@ -195,21 +202,22 @@ impl Model {
 
     /// A client has died or is evicted.
     pub fn doubt(&mut self, author: u64) {
-        let mut sizes = BTreeSet::new();
+        let mut truncated = BTreeSet::new();
         for id in &self.open {
             let change = &mut self.changes[*id];
             if change.author == author {
                 change.fate = Fate::InDoubt;
-                sizes.extend(
-                    change.writes.iter().map(|(key, _)| *key).filter(|key| matches!(key, Key::Size(_))),
-                );
+                if change.is_truncation {
+                    truncated.extend(change.writes.iter().map(|(key, _)| *key));
+                }
             }
         }
 
         for id in &self.open {
             let change = &mut self.changes[*id];
-            let builds_on_it = change.writes.iter().any(|(key, _)| sizes.contains(key));
-            change.may_leave_size |= change.author != author && change.completed.is_none() && builds_on_it;
+            let is_same_file = change.writes.iter().any(|(key, _)| truncated.contains(key));
+            let is_waiting_write = !change.is_truncation && change.completed.is_none();
+            change.may_leave_size |= change.author != author && is_waiting_write && is_same_file;
         }
     }
 

@@ -40,7 +40,10 @@ impl World {
             self.changes.insert(id, change);
             match call {
                 Call::Mksnap(_, serial) => _ = self.snapshots.insert(serial, change),
-                Call::Truncate(file, size) => self.written.truncate(file.node, size),
+                Call::Truncate(file, size) => {
+                    self.model.mark_truncation(change);
+                    self.written.truncate(file.node, size);
+                }
                 _ => {}
             }
         }
