@@ -207,9 +207,12 @@ impl<'a> Context<'a> {
         blocked.map_or(Ok(()), |ino| Err(Blocked::Caps(ino).into()))
     }
 
-    /// Succeeds when every inode with caps is in the cache, as a new realm needs to find its members.
-    pub fn all_caps_loaded(&self) -> Result<(), Blocked> {
-        if self.state.recovery.unloaded.is_empty() || self.replay { Ok(()) } else { Err(Blocked::Rejoin) }
+    /// Succeeds when every inode with caps is in the cache, as a new realm needs to find its members, and the
+    /// reconnected clients have been sent their realms.
+    pub fn rejoined(&self) -> Result<(), Blocked> {
+        let recovery = &self.state.recovery;
+        let has_rejoined = recovery.unloaded.is_empty() && recovery.outdated.is_empty();
+        if has_rejoined || self.replay { Ok(()) } else { Err(Blocked::Rejoin) }
     }
 
     /// The time of the request's changes: its client's, so that a replay gives the same.

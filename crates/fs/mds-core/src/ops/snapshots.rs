@@ -74,7 +74,7 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
     cx.check_pool_space(request, dir)?;
     let splits = node.realm().is_none();
     // Also without a split: until then, clients may have inodes in the wrong realm.
-    cx.all_caps_loaded()?;
+    cx.rejoined()?;
 
     let stamp = cx.stamp(request);
     let id = cx.commit(request, |txn| {
@@ -97,6 +97,8 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
 pub(super) fn remove(cx: &mut Context, request: &MClientRequest) -> Result<Reply, Stop> {
     let (dir, mut realm) = directory(cx, request)?;
     let id = id_of(&realm, name_in(&request.path)?).ok_or(Errno::ENOENT)?;
+    // A client that got the new `seq` first would flush nothing for a snapshot that it has yet to hear of.
+    cx.rejoined()?;
 
     let stamp = cx.stamp(request);
     cx.commit(request, |txn| {

@@ -130,7 +130,7 @@ fn set_policy(
 ) -> Result<Reply, Stop> {
     let splits = flags.is_some() && cx.node(dir)?.realm().is_none();
     if splits {
-        cx.all_caps_loaded()?;
+        cx.rejoined()?;
     }
     cx.read(dir, Caps::NONE);
     cx.acquire()?;
