@@ -365,11 +365,17 @@ fn refresh_author(cx: &mut Context<'_>, reply: &Reply) {
     for access in &cx.footprint.accesses {
         let is_in_trace =
             reply.target == Some(access.ino) || reply.dentry.as_ref().is_some_and(|d| d.0 == access.ino);
-        let has_new_names = cx.footprint.names.iter().any(|(dir, _)| *dir == access.ino);
-        let stale = access.written | Caps::FILE_SHARED.when(has_new_names);
-        if !is_in_trace
-            && cx.state.caps.get(access.ino, cx.client).is_some_and(|cap| cap.granted.intersects(stale))
-        {
+        let stale = if is_in_trace {
+            // The trace's mode and owner count only with a newer version. Of a directory, the author may know
+            // a higher one, from others' changes of names that a failover has lost.
+            let is_dir = cx.state.store.node(access.ino).is_some_and(|node| node.inode().mode.is_dir());
+            access.written & Caps::AUTH_SHARED.when(is_dir)
+        } else {
+            let has_new_names = cx.footprint.names.iter().any(|(dir, _)| *dir == access.ino);
+            access.written | Caps::FILE_SHARED.when(has_new_names)
+        };
+
+        if cx.state.caps.get(access.ino, cx.client).is_some_and(|cap| cap.granted.intersects(stale)) {
             cx.state.refresh_cap(access.ino, cx.client);
         }
     }

@@ -142,6 +142,30 @@ fn a_client_that_missed_the_reply_to_its_change_gets_the_new_fields() {
 }
 
 #[test]
+fn a_client_that_knows_a_lost_version_of_a_directory_gets_its_new_mode() {
+    let mut lab = Lab::new();
+    lab.create(Y, "kept");
+    lab.wait(1);
+
+    lab.is_stalled = true;
+    for name in ["a", "b", "c"] {
+        lab.create(Y, name);
+    }
+    let known = target(&lab.call(X, &request(Op::Getattr(Caps::AUTH_SHARED), Ino::ROOT, ""))).version;
+    lab.fail_over();
+    lab.come_back(X);
+    lab.come_back(Y);
+
+    lab.take::<MClientCaps>(X);
+    let chmod = SetattrArgs { mask: SetattrMask::MODE, mode: Mode(0o700), ..SetattrArgs::default() };
+    let reply = lab.call(X, &setattr(Ino::ROOT, chmod));
+    assert!(target(&reply).version < known, "the client ignores the mode in such a reply");
+
+    let grant = lab.take::<MClientCaps>(X).pop().unwrap();
+    assert_eq!((grant.ino, grant.mode.permissions()), (Ino::ROOT, 0o700));
+}
+
+#[test]
 fn a_rank_whose_replays_go_with_their_client_still_asks_to_become_active() {
     let mut lab = Lab::new();
     let mkdir = request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d");
