@@ -136,6 +136,8 @@ impl World {
         for daemon in self.daemons.keys().copied().collect::<Vec<_>>() {
             self.end_daemon(daemon, false, 0);
         }
+        // No answer comes to what they were asked last.
+        self.commands.clear();
 
         self.expect("a fresh MDS is active", |world| world.active_daemon().is_some())?;
         let auditor = self.mount_for_audit()?;
