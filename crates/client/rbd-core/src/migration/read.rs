@@ -41,7 +41,15 @@ impl<R: Host> Image<R> {
         }
 
         let pool = spec.other_pool(self.pool());
-        let header = Rc::new(Header::load(&pool, &spec.image_id, true).await?);
+        let mut header = Header::load(&pool, &spec.image_id, true).await?;
+
+        // The target uses each snapshot as a clone does. A removal that was on its way during `prepare` can
+        // have moved one to the trash, but cannot free its bytes.
+        for snap in header.snaps.values_mut() {
+            snap.info.child_count += 1;
+        }
+
+        let header = Rc::new(header);
         let snaps = || spec.snaps.keys().copied().chain([SnapId::HEAD]);
         let parent = match &header.parent {
             Some(parent) if snaps().any(|s| header.overlap_at(s) > 0) => {
