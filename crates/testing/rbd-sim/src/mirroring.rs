@@ -187,6 +187,15 @@ impl Mirrored {
         Ok(())
     }
 
+    /// Nothing fences a writer without the lock. If it is cut off until its watch expires, a write that it
+    /// has sent can land inside a mirror snapshot that is copied already.
+    fn may_differ(&self, client: &Client, block: usize) -> bool {
+        let timeout = client.world().osd.borrow().watch_timeout();
+        let register = &self.image.blocks.borrow()[block];
+        let is_overtaken = |moment: &Rc<Change>| register.has_slow_change(*moment.time().end(), timeout);
+        !self.image.is_always_locked.get() && self.moments.borrow().iter().any(is_overtaken)
+    }
+
     /// Ends what was interrupted. Unless the sites have parted, the copy must then catch up.
     pub async fn audit(&self, client: &Client, all: &Model) -> Result<(), String> {
         if self.is_split.get() {
@@ -211,7 +220,13 @@ impl Mirrored {
         let stamps_at = async |pool| read_head(&pool, &self.image.name).await.map(|bytes| stamps_in(&bytes));
         let original = stamps_at(self.primary(client)).await;
         let copy = stamps_at(self.secondary(client)).await;
-        if original != copy {
+        let is_same = match (&original, &copy) {
+            (Ok(original), Ok(copy)) if original.len() == copy.len() => {
+                (0..copy.len()).all(|block| original[block] == copy[block] || self.may_differ(client, block))
+            }
+            _ => original == copy,
+        };
+        if !is_same {
             return Err(format!("the copy has {copy:?} for {original:?}, and its daemon says {report:?}"));
         }
         Ok(())
