@@ -343,6 +343,19 @@ impl State {
         }
     }
 
+    /// Goes ahead of a reply that comes before [`State::reconnect_realms`]. A client that a reply moves into
+    /// another realm would flush nothing for the snapshots there.
+    pub(crate) fn reconnect_realm_of(&mut self, ino: Ino, client: ClientId) {
+        let is_outdated = self.recovery.outdated.contains(&client) && self.caps.get(ino, client).is_some();
+        if is_outdated && !self.store.snap_context(ino).snaps.is_empty() {
+            self.send_split(
+                client,
+                self.store.realm_of(ino),
+                Split { inodes: vec![ino], ..Split::default() },
+            );
+        }
+    }
+
     /// The last daemon may have died before it announced a change, so each realm is sent again.
     pub(crate) fn reconnect_realms(&mut self, client: ClientId) {
         let mut splits = BTreeMap::<Ino, Split>::new();

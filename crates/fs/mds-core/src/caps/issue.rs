@@ -208,6 +208,7 @@ impl State {
     pub(crate) fn issue_in_reply(&mut self, ino: Ino, client: ClientId) -> Option<Cap> {
         // First, since an old range of this client counts as alive once it has a cap.
         self.recover_size(ino);
+        self.reconnect_realm_of(ino, client);
         self.add_cap(ino, client);
 
         let standing = self.standing(ino)?;

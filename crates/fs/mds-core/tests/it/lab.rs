@@ -199,6 +199,17 @@ impl Lab {
         }
     }
 
+    /// Stalled OSDs answer the writes after all, but no reads.
+    pub fn answer_writes(&mut self) {
+        while let Some(at) = self.unsent.iter().position(|(_, ask)| ask.flags.has(messages::OsdFlags::WRITE))
+        {
+            let (id, request) = self.unsent.remove(at).unwrap();
+            let answer = self.rados.execute(request);
+            self.feed(RankEvent::Rados(id, answer));
+            self.settle();
+        }
+    }
+
     fn perform(&mut self, effect: RankEffect) {
         match effect {
             RankEffect::Send(id, message) => {

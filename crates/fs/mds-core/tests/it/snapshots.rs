@@ -263,3 +263,38 @@ fn a_file_handle_finds_a_deleted_file_in_its_snapshot() {
     let args = LookupInoArgs { snap, parent: Ino::ROOT, hash, ..Default::default() };
     assert_eq!(target(&lab.call(X, &request(Op::LookupIno(args), ino, ""))).size, 3);
 }
+
+#[test]
+fn after_a_failover_a_client_hears_of_its_snapshots_before_anything_else_changes_its_realms() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["d"]);
+    let file = lab.file("d/f", 0);
+    let dir = lab.ino("d");
+    let id = mksnap(&mut lab, "d/.snap/s");
+    lab.call(X, &getattr(file));
+    lab.wait(1);
+
+    // The search for an unknown inode keeps the rank from sending all realms again.
+    lab.fail_over();
+    let cap = lab.cap(X, file);
+    lab.client(X).caps.insert(Ino(file.0 + 999), cap);
+    lab.come_back(Y);
+    lab.take::<MClientSnap>(X);
+    lab.is_stalled = true;
+    lab.come_back(X);
+    lab.answer_writes();
+    assert!(lab.take::<MClientSnap>(X).is_empty());
+
+    lab.call(X, &getattr(file));
+    let split = lab.take::<MClientSnap>(X).pop().expect("the news goes ahead of the reply");
+    assert_eq!(split.split_inos, [file]);
+    assert_eq!(write_context(&decode_snap_trace(&split.trace).unwrap()), [id]);
+
+    let removal = lab.submit(X, &request(Op::Rmsnap, dir, "/s"));
+    lab.obey_all();
+    assert!(lab.rank.ops_json().to_string().contains("the inodes of reconnected caps"));
+
+    lab.is_stalled = false;
+    lab.wait(1);
+    assert_eq!(lab.reply(X, removal).unwrap().result, 0);
+}

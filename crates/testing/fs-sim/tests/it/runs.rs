@@ -28,11 +28,6 @@ fn a_write_behind_a_truncation_that_is_undone_leaves_the_size() {
 }
 
 #[test]
-fn a_removal_after_a_failover_does_not_hide_the_last_daemons_snapshot_from_a_writer() {
-    assert_eq!(run(20_657_240_943, &Options::default()).violation, None);
-}
-
-#[test]
 #[ignore = "the long tier's job planted/fs"]
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
