@@ -326,8 +326,8 @@ impl<R: Host> Image<R> {
 
         let pool = &self.0.pool;
         let oid = names::object_map(&self.0.id, snap);
-        let next = header.snaps.keys().find(|s| **s > snap).copied().unwrap_or(SnapId::HEAD);
         if header.has(feature::FAST_DIFF) {
+            let next = self.next_with_map(snap).await?;
             let merged = match pool.call(oid.clone(), "rbd", "object_map_load", &[]).await {
                 Ok(_) if header.flags_at(snap) & INVALID != 0 => Err(Errno::EINVAL),
                 Ok(map) => {
@@ -348,6 +348,18 @@ impl<R: Host> Image<R> {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),
         }
+    }
+
+    /// The next newer state that has a map. An interrupted removal leaves a snapshot without one.
+    async fn next_with_map(&self, snap: SnapId) -> Result<SnapId, Errno> {
+        for later in self.header().snaps.keys().copied().filter(|later| *later > snap) {
+            match self.0.pool.stat(names::object_map(&self.0.id, later)).await {
+                Ok(_) => return Ok(later),
+                Err(Errno::ENOENT) => {}
+                Err(e) => return Err(e),
+            }
+        }
+        Ok(SnapId::HEAD)
     }
 
     /// Runs the rollback of the objects to a snapshot. The map is invalid until it is the snapshot's.

@@ -8,6 +8,7 @@ use rados_core::Pool;
 use rbd_core::{Create, Image, Open, directory, group, removal};
 use std::time::Duration;
 use types::Errno;
+use types::rbd::feature;
 
 const NAME: &str = "disk";
 const SIZE: u64 = 6 << 12;
@@ -305,6 +306,47 @@ fn an_interrupted_removal_of_a_snapshot_harms_no_other_state() {
 
         assert_eq!(remove(&pool).await, Ok(()));
         assert_eq!(content(&pool, Some("removed")).await, Err(Errno::ENOENT));
+    });
+}
+
+#[test]
+fn a_diff_keeps_the_changes_of_a_snapshot_that_is_removed_before_a_half_removed_one() {
+    let start = FakeCluster::new(5);
+    start.run(async {
+        let features = feature::EXCLUSIVE_LOCK | feature::OBJECT_MAP | feature::FAST_DIFF;
+        let layout = Create { features, order: 12, ..Create::default() };
+        directory::create(&start.pool(), NAME, SIZE, &layout).await.unwrap();
+
+        let image = open(&start.pool()).await.unwrap();
+        image.write(0, filled(AT_SNAPSHOT, SIZE)).await.unwrap();
+        image.snap_create("first").await.unwrap();
+        image.write(0, filled(NEWEST, 512)).await.unwrap();
+        for name in ["changed", "half"] {
+            image.snap_create(name).await.unwrap();
+        }
+        image.close().await.unwrap();
+    });
+
+    let remove = async |pool: &Pool<FakeCluster>, name: &str| {
+        let image = open(pool).await?;
+        let id = image.header().user_snap(name)?.info.id;
+        image.snap_remove(id).await?;
+        image.close().await
+    };
+
+    let remove_half = async |pool: &Pool<FakeCluster>| remove(pool, "half").await;
+    kill_at_each_step(&start, remove_half, async |fake: &FakeCluster| {
+        remove(&fake.pool(), "changed").await.unwrap();
+        let image = open(&fake.pool()).await.unwrap();
+        image.finish_snap_removals().await.unwrap();
+
+        let mut offsets = Vec::new();
+        let note = |changed: rbd_core::diff::Changed| {
+            offsets.push(changed.offset);
+            Ok(())
+        };
+        image.diff(Some("first"), 0, SIZE, false, true, note).await.unwrap();
+        assert_eq!(offsets, [0]);
     });
 }
 
