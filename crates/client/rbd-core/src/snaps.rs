@@ -282,6 +282,23 @@ impl<R: Host> Image<R> {
         }
     }
 
+    /// Protects a snapshot for a clone that has just entered its list. An unprotect that has looked for
+    /// clones before then fails. ENOENT if the snapshot is being removed.
+    pub(crate) async fn keep_protected(&self, id: SnapId) -> Result<(), Errno> {
+        loop {
+            self.reload().await?;
+            let status = self.header().snap(id)?.protection;
+            if status == protection::PROTECTED {
+                return Ok(());
+            }
+
+            match self.change_protection(id, status, protection::PROTECTED).await {
+                Err(Errno::EBUSY) => {}
+                done => return done,
+            }
+        }
+    }
+
     pub(crate) fn protect_op(id: SnapId, status: u8) -> Op {
         Op::write().rbd("set_protection_status", |e| {
             e.put(&id);

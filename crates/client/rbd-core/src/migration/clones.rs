@@ -14,7 +14,7 @@ use crate::notify::{News, tell_until_heard};
 use crate::state::{Image, Open};
 use rados_core::{Host, Op, Pool};
 use std::collections::BTreeSet;
-use types::rbd::{Child, Parent, op_feature, protection};
+use types::rbd::{Child, Parent, op_feature};
 use types::{Errno, PoolId, SnapId};
 
 /// Moves the source's clones to the target.
@@ -111,12 +111,17 @@ async fn move_clone<R: Host>(
         image.pool().operate(image.header_name(), op).await.map(drop)
     };
 
-    if is_v1 && to.0.header().snap(to.1)?.protection != protection::PROTECTED {
-        to.0.change_header(Image::<R>::protect_op(to.1, protection::PROTECTED)).await?;
-    }
-
     if !to.0.children(to.1).await?.contains(child) {
         ignore(Errno::EEXIST, list(to, "add_child", "child_attach").await)?;
+    }
+
+    // Somebody may be removing that snapshot. If they are quicker, the clone keeps its parent.
+    if is_v1 {
+        let protected = to.0.keep_protected(to.1).await;
+        if protected == Err(Errno::ENOENT) {
+            list(to, "remove_child", "child_detach").await?;
+        }
+        protected?;
     }
 
     let redirect = |parent: Parent| {

@@ -488,3 +488,75 @@ fn an_interrupted_prepare_of_a_clone_outlasts_the_migration_of_its_parent() {
         }
     }
 }
+
+#[test]
+fn a_clone_is_not_handed_to_a_snapshot_that_is_being_removed() {
+    let base = FakeCluster::new(1);
+    let how = Create { features: feature::LAYERING, ..Create::default() };
+    base.run(async {
+        directory::create(&base.pool(), "parent", SIZE, &how).await.unwrap();
+        let parent = Image::open(&base.pool(), "parent", &Open::default()).await.unwrap();
+        parent.write(0, vec![1; 512].into()).await.unwrap();
+        parent.snap_create("s").await.unwrap();
+        parent.snap_protect("s").await.unwrap();
+        parent.clone_to("s", &base.pool(), "clone", &how, 1).await.unwrap();
+        parent.close().await.unwrap();
+    });
+
+    let mut removals = 0;
+    for seed in 0..100 {
+        let cluster = base.fork(seed);
+        let pool = cluster.pool();
+        let prepare =
+            async { migration::prepare(&pool, "parent", &pool, "target", &how, false).await.unwrap() };
+        let remove = async {
+            let target = loop {
+                if let Ok(target) = Image::open(&pool, "target", &Open::default()).await {
+                    break target;
+                }
+            };
+
+            // Reads of the header let the other client get ahead.
+            for _ in 0..seed % 25 {
+                target.metadata().await.unwrap();
+            }
+
+            let id = target.header().user_snap("s").unwrap().info.id;
+            if target.snap_unprotect("s").await.is_ok() && target.snap_remove(id).await.is_ok() {
+                removals += 1;
+            }
+        };
+
+        cluster.run(async {
+            all(vec![Box::pin(prepare) as Boxed<'_, ()>, Box::pin(remove)]).await;
+
+            let read = async { Image::open(&pool, "clone", &READ_ONLY).await?.read(0, 512).await };
+            assert_eq!(read.await, Ok(vec![1; 512].into()), "seed {seed}");
+        });
+    }
+    assert!((1..100).contains(&removals), "each client wins at times: {removals}");
+}
+
+#[test]
+fn a_snapshot_is_copied_although_a_late_removal_has_moved_it_to_the_trash() {
+    let cluster = FakeCluster::new(1);
+    cluster.run(async {
+        let pool = cluster.pool();
+        let how = Create::default();
+        let id = directory::create(&pool, "disk", SIZE, &how).await.unwrap();
+        let source = Image::open(&pool, "disk", &Open::default()).await.unwrap();
+        source.write(0, vec![1; 512].into()).await.unwrap();
+        source.snap_create("s").await.unwrap();
+        let snap = source.header().user_snap("s").unwrap().info.id;
+        source.close().await.unwrap();
+
+        migration::prepare(&pool, "disk", &pool, "", &how, false).await.unwrap();
+        let header = rbd_core::names::header(&id);
+        pool.call_write(header, "rbd", "snapshot_trash_add", &snap.0.to_le_bytes()).await.unwrap();
+        migration::execute(&pool, "disk", |_, _| ()).await.unwrap();
+        migration::commit(&pool, "disk", |_, _| ()).await.unwrap();
+
+        let copy = Image::open(&pool, "disk", &Open { snap: Some("s".into()), ..READ_ONLY }).await.unwrap();
+        assert_eq!(copy.read(0, 512).await.unwrap(), vec![1; 512]);
+    });
+}

@@ -15,11 +15,6 @@ fn a_migration_with_clones_at_both_sides_ends_when_they_are_flattened() {
 }
 
 #[test]
-fn a_migration_copies_a_snapshot_that_a_late_removal_has_moved_to_the_trash() {
-    assert_eq!(run(20_657_241_779, &Options::default()).violation, None);
-}
-
-#[test]
 fn a_copy_differs_only_where_a_writer_without_the_lock_was_cut_off() {
     assert_eq!(run(20_657_240_393, &Options::default()).violation, None);
 }
