@@ -3,7 +3,7 @@
 use crate::directory::{Key, Link};
 use crate::node::FIRST_SNAP;
 use crate::output::{Failure, Seq};
-use crate::state::{Segment, Store};
+use crate::state::{OldName, Segment, Store};
 use bytes::Bytes;
 use fs_types::event::{DirLump, Event, FullBit, FullBitState, LumpState, MetaBlob, SNAP_TABLE, SubtreeMap};
 use fs_types::{DirFrag, Ino};
@@ -182,7 +182,8 @@ impl Store {
             }
 
             if bit.last != SnapId::HEAD {
-                self.replay.left_behind.insert(ino, (bit.first, bit.last));
+                let name = OldName { first: bit.first, last: bit.last, has_version: true };
+                self.replay.left_behind.insert(ino, name);
             }
 
             let before = self.replay_inode(dir, &key, bit, seq);
@@ -191,7 +192,8 @@ impl Store {
 
         for bit in lump.remote {
             if bit.last != SnapId::HEAD {
-                self.replay.left_behind.insert(bit.ino, (bit.first, bit.last));
+                let name = OldName { first: bit.first, last: bit.last, has_version: false };
+                self.replay.left_behind.insert(bit.ino, name);
             }
             let key = key(&bit.name, bit.last)?;
             let link = Link::Remote(bit.ino, bit.file_type);

@@ -6,7 +6,7 @@
 
 use crate::directory::{Key, Link};
 use crate::output::{Miss, Output};
-use crate::state::Store;
+use crate::state::{OldName, Store};
 use crate::txn::Txn;
 use bytes::Bytes;
 use denc::{Encode, Features};
@@ -187,11 +187,12 @@ impl Store {
     /// data. Nothing else has changed since, or a later event would have both: the present version can stand
     /// in.
     fn restore_old_versions(&mut self) {
-        for (ino, (first, last)) in std::mem::take(&mut self.replay.left_behind) {
+        for (ino, OldName { first, last, has_version }) in std::mem::take(&mut self.replay.left_behind) {
             let Some(node) = self.cache.node(ino) else { continue };
             let kept = node.record.rare.old_inodes.keys().next_back();
             let missing = kept.map_or(first, |kept| first.max(SnapId(kept.0.saturating_add(1))));
-            let lacks_version = node.is_multiversion()
+            let lacks_version = !has_version
+                && node.is_multiversion()
                 && node.first > last
                 && self.cache.embedded(ino, last).is_none()
                 && any_in(&self.realm_snaps(ino).1, missing, last);

@@ -91,10 +91,18 @@ pub(crate) struct Replay {
     pub events: u64,
     /// Prepared changes of the table of snapshots that an event has used, and that are not acknowledged.
     pub agreed: BTreeSet<u64>,
-    /// Inodes that lost a name which snapshots see, each with the first and the last of those snapshots.
-    pub left_behind: BTreeMap<Ino, (SnapId, SnapId)>,
+    /// Inodes that lost a name which snapshots see.
+    pub left_behind: BTreeMap<Ino, OldName>,
     /// Numbers under which a dead client of stock's MDS may have written objects.
     pub delegated: IntervalSet,
+}
+
+/// A replayed name that only snapshots see.
+pub(crate) struct OldName {
+    pub first: SnapId,
+    pub last: SnapId,
+    /// It holds a version of its own. A follower may have dropped that from its cache since.
+    pub has_version: bool,
 }
 
 /// `checkpoint.rs`.

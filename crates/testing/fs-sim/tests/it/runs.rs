@@ -28,6 +28,11 @@ fn a_write_behind_a_truncation_that_is_undone_leaves_the_size() {
 }
 
 #[test]
+fn a_follower_that_takes_over_invents_no_version_for_a_snapshot() {
+    assert_eq!(run(98_992_191_904, &Options::default()).violation, None);
+}
+
+#[test]
 #[ignore = "the long tier's job planted/fs"]
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
