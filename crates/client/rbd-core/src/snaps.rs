@@ -14,6 +14,14 @@ use std::cell::Cell;
 use types::rbd::{SnapInfo, SnapNamespace, feature, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
+/// A snapshot as the OSD has it now.
+pub(crate) struct StoredSnap {
+    pub info: SnapInfo,
+    pub protection: u8,
+    /// The beginning of a change that fails with ECANCELED once the record is another.
+    pub if_unchanged: Op,
+}
+
 impl<R: Host> Image<R> {
     /// The snapshots, oldest first.
     pub async fn snaps(&self) -> Result<Vec<Snap>, Errno> {
@@ -254,26 +262,33 @@ impl<R: Host> Image<R> {
         Ok(())
     }
 
-    /// Changes a snapshot's protection if it is still `from`. EBUSY if another client was quicker, and ENOENT
-    /// if the snapshot has gone to the trash.
-    async fn change_protection(&self, id: SnapId, from: u8, to: u8) -> Result<(), Errno> {
+    /// Reads a snapshot's record from the OSD.
+    pub(crate) async fn stored_snap(&self, id: SnapId) -> Result<StoredSnap, Errno> {
         let key = format!("snapshot_{:016x}", id.0);
         let read = Op::read()
             .omap_get_by_keys(&key_set([key.as_str()]))
             .rbd("snapshot_get", |e| e.put(&id))
             .rbd("get_protection_status", |e| e.put(&id));
 
+        let found = self.0.pool.operate(self.header_name(), read).await?;
+        let (_, record) = op::pairs(&found.output(0))?.into_iter().next().ok_or(Errno::ENOENT)?;
+        let if_unchanged = Op::write().cmp_omap(key.as_bytes(), Cmp::Eq, &record);
+        Ok(StoredSnap { info: found.decoded(1)?, protection: found.decoded(2)?, if_unchanged })
+    }
+
+    /// Changes a snapshot's protection if it is still `from`. EBUSY if another client was quicker, and ENOENT
+    /// if the snapshot has gone to the trash.
+    async fn change_protection(&self, id: SnapId, from: u8, to: u8) -> Result<(), Errno> {
         loop {
-            let found = self.0.pool.operate(self.header_name(), read.clone()).await?;
-            let (_, record) = op::pairs(&found.output(0))?.into_iter().next().ok_or(Errno::ENOENT)?;
-            if found.decoded::<SnapInfo>(1)?.namespace.kind == snap_ns::TRASH {
+            let stored = self.stored_snap(id).await?;
+            if stored.info.namespace.kind == snap_ns::TRASH {
                 return Err(Errno::ENOENT);
             }
-            if ![from, to].contains(&found.decoded(2)?) {
+            if ![from, to].contains(&stored.protection) {
                 return Err(Errno::EBUSY);
             }
 
-            let mut change = Op::write().cmp_omap(key.as_bytes(), Cmp::Eq, &record);
+            let mut change = stored.if_unchanged;
             change.ops.extend(Self::protect_op(id, to).ops);
             match self.change_header(change).await {
                 Err(Errno::ECANCELED) => {}

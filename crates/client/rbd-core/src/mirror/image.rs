@@ -65,7 +65,18 @@ pub(super) async fn with<R: Host, T>(
 
 /// Tells a snapshot that a peer no longer needs it. That takes no lock.
 pub(super) async fn unlink<R: Host>(pool: &Pool<R>, id: &str, snap: SnapId, peer: &str) -> Result<(), Errno> {
-    let op = Op::write().rbd("mirror_image_snapshot_unlink_peer", |e| {
+    unlink_after(Op::write(), pool, id, snap, peer).await
+}
+
+/// The same in one request with a `guard`.
+async fn unlink_after<R: Host>(
+    guard: Op,
+    pool: &Pool<R>,
+    id: &str,
+    snap: SnapId,
+    peer: &str,
+) -> Result<(), Errno> {
+    let op = guard.rbd("mirror_image_snapshot_unlink_peer", |e| {
         e.put(&snap);
         e.put(peer);
     });
@@ -174,6 +185,25 @@ impl<R: Host> Image<R> {
         Ok(())
     }
 
+    /// Takes a snapshot from a slow peer. ECANCELED if that has released its oldest one meanwhile: it may
+    /// have come as far as this one, and could not go on without it.
+    async fn unlink_surplus(&self, snap: SnapId, peer: &str) -> Result<(), Errno> {
+        let is_linked = |snap: &MirrorSnap| snap.fields.peers.contains(peer);
+        let snaps = self.header().mirror_snaps();
+        let oldest =
+            snaps.iter().find(|older| older.id < snap && is_linked(older)).ok_or(Errno::ECANCELED)?;
+
+        let stored = match self.stored_snap(oldest.id).await {
+            Err(Errno::ENOENT) => return Err(Errno::ECANCELED),
+            stored => stored?,
+        };
+        if !MirrorSnap::read(oldest.id, &stored.info.namespace).is_some_and(|now| is_linked(&now)) {
+            return Err(Errno::ECANCELED);
+        }
+
+        unlink_after(stored.if_unchanged, self.pool(), self.id(), snap, peer).await
+    }
+
     /// Removes what no peer needs of the snapshots before `newest`.
     async fn prune_originals(&self, newest: SnapId) -> Result<(), Errno> {
         let peers = pool::targets(self.pool()).await?;
@@ -181,14 +211,23 @@ impl<R: Host> Image<R> {
         let own = self.0.own_options.borrow().get(option).cloned();
         let max = own.unwrap_or_else(|| self.rados().option(option)).parse().unwrap_or(0);
         for (snap, peer) in history::surplus(&self.header().mirror_snaps(), &peers, max) {
-            unlink(self.pool(), self.id(), snap, &peer).await?;
+            ignore(Errno::ECANCELED, self.unlink_surplus(snap, &peer).await)?;
         }
 
         self.reload().await?;
         let is_needed = |snap: &MirrorSnap| {
             snap.fields.complete && peers.iter().any(|peer| snap.fields.peers.contains(peer))
         };
-        self.remove_mirror_snaps(|snap| snap.id < newest && !is_needed(snap)).await
+        let goes = |snap: &MirrorSnap| snap.id < newest && !is_needed(snap);
+
+        // Its maker may yet complete one that is half removed. No peer must wait for that one then.
+        for snap in self.header().mirror_snaps().iter().filter(|snap| goes(snap)) {
+            for peer in &snap.fields.peers {
+                unlink(self.pool(), self.id(), snap.id, peer).await?;
+            }
+        }
+
+        self.remove_mirror_snaps(goes).await
     }
 
     /// Lets peers copy the image, and takes its first mirror snapshot.
