@@ -366,10 +366,9 @@ fn refresh_author(cx: &mut Context<'_>, reply: &Reply) {
         let is_in_trace =
             reply.target == Some(access.ino) || reply.dentry.as_ref().is_some_and(|d| d.0 == access.ino);
         let stale = if is_in_trace {
-            // The trace's mode and owner count only with a newer version. Of a directory, the author may know
-            // a higher one, from others' changes of names that a failover has lost.
-            let is_dir = cx.state.store.node(access.ino).is_some_and(|node| node.inode().mode.is_dir());
-            access.written & Caps::AUTH_SHARED.when(is_dir)
+            // These fields of a trace count only with a newer version. The author may know a higher one, from
+            // changes that a failover has lost.
+            access.written & (Caps::AUTH_SHARED | Caps::LINK_SHARED)
         } else {
             let has_new_names = cx.footprint.names.iter().any(|(dir, _)| *dir == access.ino);
             access.written | Caps::FILE_SHARED.when(has_new_names)
