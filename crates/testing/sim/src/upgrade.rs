@@ -1,10 +1,15 @@
 //! A share of the runs begins at format level 1, and is finalized under load. An OSD then often loses power
 //! at one of the next steps of its disk, while it converts its store and its index of clones.
 
+use crate::clock::SEC;
 use crate::osd_shell::store_config;
 use crate::world::World;
 use levels::{Level, StorageLevel};
 use objstore::ObjectStore;
+use store_core::Fault;
+
+/// The longest that a checkpoint takes in a settled cluster.
+const CHECKPOINTING: u64 = 10 * SEC;
 
 impl World {
     /// The operator may finalize now. True once the newest level is ordered.
@@ -52,8 +57,21 @@ impl World {
             if self.osds[i].run.as_ref().is_some_and(|run| run.store.level() != expected) {
                 return self.fail(format!("the store of osd.{i} is not at level {expected}"));
             }
-            let faults =
-                store_core::fsck(Box::new(self.osds[i].dev.clone()), store_config(), false, &mut |_| {});
+
+            let fsck = |world: &World| {
+                store_core::fsck(Box::new(world.osds[i].dev.clone()), store_config(), false, &mut |_| {})
+            };
+            let mut faults = fsck(self);
+
+            // The last checkpoint still has a rotten page that was rewritten before a scrub came to it.
+            if self.rot.has_struck()
+                && let (Ok([Fault::PageCopies(_)]), Some(run)) = (faults.as_deref(), &mut self.osds[i].run)
+            {
+                run.store.store.request_checkpoint();
+                self.run_until(self.now + CHECKPOINTING, |_| false);
+                faults = fsck(self);
+            }
+
             if !faults.as_ref().is_ok_and(Vec::is_empty) {
                 return self.fail(format!("fsck of osd.{i} after the upgrade: {faults:?}"));
             }

@@ -76,6 +76,12 @@ fn backfill_keeps_its_targets_shard_of_an_object_that_is_unfound_for_a_while() {
 }
 
 #[test]
+#[ignore = "slow: CI runs it"]
+fn a_rotten_page_that_was_rewritten_leaves_the_store_with_the_next_checkpoint() {
+    assert_eq!(guard(18_443_390_293, Options::default()).violation, None);
+}
+
+#[test]
 fn a_failed_host_costs_three_seconds() {
     for seed in testkit::seeds([1]) {
         let outcome = guard(seed, Options { outages: true, ..Options::default() });
