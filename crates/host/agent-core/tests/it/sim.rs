@@ -821,7 +821,7 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 
 #[test]
 fn whatever_fails_in_the_end_the_desired_state_is_reached() {
-    let seeds = testkit::seeds([2, 11, 783, 1003, 1009, 1191, 700_409]);
+    let seeds = testkit::seeds([2, 11, 783, 1003, 1009, 1191, 700_409, 46_830_050_021]);
     let count = seeds.len();
 
     let mut outcomes = Outcomes::new();

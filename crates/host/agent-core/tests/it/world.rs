@@ -50,6 +50,8 @@ pub struct Host {
     /// Its guests reach Ceph from here, also while it is cut off from the cloud.
     pub address: IpAddr,
     pub address_report: AddressReport,
+    /// Its agent has been told where the monitors are.
+    knows_monitors: bool,
     /// The last one that it was told to use.
     pub identity: Option<HostIdentity>,
     pub has_power: bool,
@@ -228,6 +230,7 @@ impl World {
                 secret,
                 address: fences::address(n),
                 address_report: AddressReport::Due,
+                knows_monitors: false,
                 identity: None,
                 has_power: true,
                 has_booted: false,
@@ -522,6 +525,7 @@ impl World {
             let seed = (host.starts + 1) << 32;
             host.agent = Some(Agent::new(storage()).with_records(host.run_records.clone(), seed));
             (host.has_power, host.address_report) = (true, AddressReport::Due);
+            host.knows_monitors = false;
             host.unreported.clear();
             host.balancers.restart_agent();
             host.report_in_flight = None;
@@ -953,7 +957,13 @@ impl World {
         self.hosts[n].balancers.desire(self.now + takes, &desired.network.balancers);
         self.hosts[n].desired.clone_from(&desired);
         self.note_identity(n);
-        agent.set_desired(agents_now, desired);
+
+        // As the daemon, it takes no servers before it knows the monitors, and with them its identity. Only a
+        // world with identities names them.
+        self.hosts[n].knows_monitors |= desired.storage.is_some();
+        if self.hosts[n].knows_monitors || !self.fences.has_identities {
+            agent.set_desired(agents_now, desired);
+        }
     }
 }
 
