@@ -6,7 +6,7 @@ use crate::world::World;
 use pg::{ScrubConfig, state};
 use rng::Rng;
 
-/// How long the last repair of all PGs may take.
+/// How long the last repair of all PGs may take, beside the drawn `osd_scrub_sleep`.
 const REPAIRING: u64 = 120 * SEC;
 
 /// The OSDs' options. In a third of the runs, PGs are scrubbed every few seconds.
@@ -51,7 +51,11 @@ impl World {
         let is_done = |w: &mut World| {
             leaders(w).iter().all(|(_, scrubbed, bits)| *scrubbed && bits & state::INCONSISTENT == 0)
         };
-        let deadline = self.now + REPAIRING;
+
+        // At each OSD, a PG may have to wait for a whole scrub of a burst's objects.
+        let config = config(self.seed);
+        let chunks = self.burst_objects() as u64 / config.chunk_max * self.osds.len() as u64;
+        let deadline = self.now + REPAIRING + chunks * (config.sleep * SEC as f64) as u64;
 
         // A monitor that has just restarted may not reach an OSD, so the operator repeats the command.
         while self.now < deadline && self.violation.is_none() {

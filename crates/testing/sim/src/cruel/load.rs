@@ -102,9 +102,13 @@ impl World {
 
     /// How long the drawn `osd_recovery_sleep` makes it take to copy a burst's objects to every OSD.
     pub(crate) fn time_asleep(&self) -> u64 {
-        let objects = if self.opts.cruel { self.cruelty.bounds.burst } else { 0 };
         let sleep = self.pacing().recovery_sleep.any.as_nanos() as u64;
-        sleep * (objects * self.osds.len()) as u64
+        sleep * (self.burst_objects() * self.osds.len()) as u64
+    }
+
+    /// The objects that a burst makes.
+    pub(crate) fn burst_objects(&self) -> usize {
+        if self.opts.cruel { self.cruelty.bounds.burst } else { 0 }
     }
 
     /// Changes one block of the image, and then makes or removes a snapshot.
