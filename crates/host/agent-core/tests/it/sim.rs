@@ -681,6 +681,7 @@ impl Run {
         let mut was_right = false;
         for _ in 0..40 {
             self.w.run(75);
+            self.relieve_fenced_leader();
             let is_right = self.check().is_ok();
             if was_right && is_right {
                 return Ok(());
@@ -692,6 +693,19 @@ impl Run {
             self.print_servers();
         }
         self.check().and(Err("it does not come to rest".into()))
+    }
+
+    /// A leader on a fenced host resigns only if the others can elect one without it. So where the operator
+    /// has left fewer than three members, another must join.
+    fn relieve_fenced_leader(&mut self) {
+        let is_fenced = self.w.members.leader().is_some_and(|leader| self.w.lacks_storage(leader));
+        let Some(state) = self.w.state().filter(|_| is_fenced) else { return };
+
+        let is_member = |slot: &usize| state.members.members.get(&members::name(*slot)).is_some();
+        let (present, absent): (Vec<usize>, Vec<usize>) = (0..SLOTS).partition(is_member);
+        if let (..3, Some(slot)) = (present.len(), absent.last()) {
+            add_member(&mut self.w, *slot);
+        }
     }
 
     fn print_servers(&self) {
@@ -821,7 +835,7 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 
 #[test]
 fn whatever_fails_in_the_end_the_desired_state_is_reached() {
-    let seeds = testkit::seeds([2, 11, 783, 1003, 1009, 1191, 700_409, 46_830_050_021]);
+    let seeds = testkit::seeds([2, 11, 783, 1003, 1009, 1191, 700_409, 46_830_050_021, 124_475_620_016]);
     let count = seeds.len();
 
     let mut outcomes = Outcomes::new();
