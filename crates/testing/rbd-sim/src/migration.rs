@@ -56,15 +56,16 @@ pub(crate) async fn finish(
 
     let executed = execute(client, image).await;
     let Err(committed) = commit(client, image).await else { return Ok(()) };
-    let Err(aborted) = abort(client, image).await else { return Ok(()) };
+    image.was_aborted.set(true);
+    let Err(aborted) = migration::abort(&pool, &image.name, |_, _| ()).await else { return Ok(()) };
 
-    // Each side may have clones of a snapshot that the other lacks. Both refusals then say to flatten them.
-    if (committed, aborted) == (Errno::EBUSY, Errno::EBUSY) {
+    // An abort would lose the target's own snapshots, so it asks to flatten their clones.
+    if aborted.reason.is_some_and(|reason| reason.contains("Flatten")) {
         for clone in newer {
             // Most of these images have no parent.
             let _ = flatten(client, clone).await;
         }
-        if commit(client, image).await.is_ok() {
+        if commit(client, image).await.is_ok() || abort(client, image).await.is_ok() {
             return Ok(());
         }
     }

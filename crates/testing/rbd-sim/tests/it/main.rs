@@ -28,3 +28,8 @@ fn a_copy_passes_over_a_half_removed_mirror_snapshot_that_is_completed_late() {
 fn a_late_pruning_leaves_a_peer_the_snapshot_that_it_has_reached() {
     assert_eq!(run(98_992_192_645, &Options::default()).violation, None);
 }
+
+#[test]
+fn an_abort_that_a_new_clone_has_stopped_ends_when_that_is_flattened() {
+    assert_eq!(run(124_475_620_607, &Options::default()).violation, None);
+}
