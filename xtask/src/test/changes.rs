@@ -79,6 +79,13 @@ mod tests {
     }
 
     #[test]
+    fn a_simulations_crate_touches_the_jobs_that_are_built_from_it() {
+        check("crates/testing/rbd-sim/src/audit.rs", &["sim-rbd", "planted/rbd"], &["sim", "sim-fs"]);
+        check("crates/testing/fs-sim/src/model.rs", &["sim-fs"], &["sim-rbd", "sim-s3"]);
+        check("crates/testing/sim/src/clock.rs", &["sim", "sim-fs"], &[]);
+    }
+
+    #[test]
     fn a_script_touches_its_job_and_a_library_its_folder() {
         check("tests/clients/r_rados.sh", &["r_rados", "lint"], &["b_rbd"]);
         check("tests/clients/fs/lib.sh", &["fs/daemon", "fs/cases/many_caps"], &["r_rados"]);

@@ -65,7 +65,14 @@ pub fn first_seed(commit: &str) -> u64 {
 
 fn optimized(name: &str, subjects: &'static str, flags: &str, seconds: u32) -> Job {
     let job = Job::new(name, subjects, &format!("xtask sim{flags}"), seconds, 1.0).background();
-    job.reading("crates/testing/").after(&["build-sims"]).env("LOLIGO_PROFILE", "dev")
+
+    // Each of these crates is built into its own program alone.
+    let own = [(" --fs", "fs-sim"), (" --s3", "s3-sim"), (" --rbd", "rbd-sim")];
+    let own = own.into_iter().filter(|(flag, _)| flags.starts_with(flag)).map(|(_, name)| name);
+    let crates = ["sim", "testkit", "workspace-hack"].into_iter().chain(own);
+
+    let job = crates.fold(job, |job, name| job.reading(&format!("crates/testing/{name}/")));
+    job.after(&["build-sims"]).env("LOLIGO_PROFILE", "dev")
 }
 
 fn rust_tests(name: &str, subjects: &'static str, arguments: &str, seconds: u32) -> Job {
