@@ -16,15 +16,15 @@ use std::task::Poll;
 use types::Errno;
 use types::rbd::feature;
 
-const A: usize = 0;
-const B: usize = 1;
+pub const A: usize = 0;
+pub const B: usize = 1;
 /// Each write has a block of its own, so an image's content is a set of writes.
 const BLOCK: u64 = 1024;
 const BLOCKS: u64 = 64;
 const DAY: u32 = 24 * 3600;
-const FOREVER: u32 = u32::MAX;
+pub const FOREVER: u32 = u32::MAX;
 
-type Writes = BTreeSet<u64>;
+pub type Writes = BTreeSet<u64>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Promotion {
@@ -41,7 +41,7 @@ impl Sites {
         Sites::mirrored_as(seed, &Create { order: 14, ..Create::default() })
     }
 
-    fn mirrored_as(seed: u64, how: &Create) -> Sites {
+    pub fn mirrored_as(seed: u64, how: &Create) -> Sites {
         let mut sites = Sites::new(seed);
         sites.on(A, async |pool| directory::create(&pool, "i", BLOCKS * BLOCK, how).await.unwrap());
         sites.image(A, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
@@ -54,11 +54,11 @@ impl Sites {
         self.on(at, async |pool| directory::id_of(&pool, "i").await.ok())
     }
 
-    fn write(&self, at: usize, block: u64) {
+    pub fn write(&self, at: usize, block: u64) {
         self.image(at, "i", async |image| image.write(block * BLOCK, "x".into()).await.unwrap());
     }
 
-    fn snapshot(&self, at: usize) {
+    pub fn snapshot(&self, at: usize) {
         self.image(at, "i", async |image| image.mirror_snapshot().await.unwrap());
     }
 
@@ -90,7 +90,7 @@ impl Sites {
         })
     }
 
-    fn content(&self, at: usize) -> Writes {
+    pub fn content(&self, at: usize) -> Writes {
         self.writes_in(at, &self.id(at).unwrap()).unwrap()
     }
 
@@ -109,11 +109,11 @@ impl Sites {
         has_split_brain(&self.replay(at, FOREVER).unwrap())
     }
 
-    fn link_of_b(&self) -> Link<FakeCluster> {
+    pub fn link_of_b(&self) -> Link<FakeCluster> {
         self.on(B, async |local| Link::open(local, self.0[A].pool(), "1").await.unwrap())
     }
 
-    fn global_id(&self, at: usize) -> String {
+    pub fn global_id(&self, at: usize) -> String {
         self.on(at, async |pool| pool::images(&pool).await.unwrap().pop_first().unwrap().1)
     }
 
@@ -168,7 +168,7 @@ impl Sites {
     }
 }
 
-fn polls(count: usize) -> impl Future<Output = ()> {
+pub fn polls(count: usize) -> impl Future<Output = ()> {
     let mut left = 0..count;
     std::future::poll_fn(move |_| left.next().map_or(Poll::Ready(()), |_| Poll::Pending))
 }

@@ -90,11 +90,16 @@ impl FakeCluster {
         }))
     }
 
-    /// Another client of the same cluster. What this one has not sent is lost.
+    /// A second client of the cluster. Its requests wait until it is run.
+    pub fn another_client(&self) -> FakeCluster {
+        FakeCluster::client(self.0.cluster.clone(), self.random())
+    }
+
+    /// The same in place of this one. What this one has not sent is lost.
     pub fn after_a_crash(&self) -> FakeCluster {
         self.0.tasks.take();
         self.0.pending.take();
-        FakeCluster::client(self.0.cluster.clone(), self.random())
+        self.another_client()
     }
 
     pub fn pool(&self) -> Pool<FakeCluster> {

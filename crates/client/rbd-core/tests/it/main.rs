@@ -8,6 +8,7 @@ mod interruptions;
 mod migration;
 mod mirror;
 mod options;
+mod pruning;
 mod turns;
 
 use bytes::Bytes;

@@ -20,11 +20,6 @@ fn a_copy_differs_only_where_a_writer_without_the_lock_was_cut_off() {
 }
 
 #[test]
-fn a_copy_passes_over_a_half_removed_mirror_snapshot_that_is_completed_late() {
-    assert_eq!(run(98_992_190_328, &Options::default()).violation, None);
-}
-
-#[test]
 fn a_late_pruning_leaves_a_peer_the_snapshot_that_it_has_reached() {
     assert_eq!(run(98_992_192_645, &Options::default()).violation, None);
 }
