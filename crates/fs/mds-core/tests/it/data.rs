@@ -224,6 +224,22 @@ fn a_late_flush_for_a_removed_snapshot_undoes_no_newer_change() {
 }
 
 #[test]
+fn a_late_flush_for_a_removed_snapshot_leaves_another_clients_mode() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    let old = MClientCaps { dirty: Caps::AUTH_EXCL, mode: Mode(0o100666), ..lab.report(X, file) };
+    lab.run(Op::Mksnap, ".snap/removed").unwrap();
+    lab.run(Op::Rmsnap, ".snap/removed").unwrap();
+
+    let chmod = SetattrArgs { mask: SetattrMask::MODE, mode: Mode(0o600), ..SetattrArgs::default() };
+    lab.try_as(Y, &setattr(file, chmod)).unwrap();
+    lab.run(Op::Mksnap, ".snap/next").unwrap();
+
+    lab.send(X, &MClientCaps { op: CapOp::FlushSnap, snap_follows: types::SnapId(1), ..old }, 1);
+    assert_eq!(lab.stat("f").unwrap().mode.permissions(), 0o600);
+}
+
+#[test]
 fn the_handle_of_a_file_that_only_a_snapshot_keeps_is_stale() {
     let mut lab = Lab::new();
     let file = lab.file("f", 1000);

@@ -166,6 +166,30 @@ fn a_client_that_knows_a_lost_version_of_a_directory_gets_its_new_mode() {
 }
 
 #[test]
+fn a_client_that_knows_a_lost_version_of_a_file_gets_its_new_link_count() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    lab.wait(1);
+
+    lab.is_stalled = true;
+    for size in 1..=5 {
+        let flush = lab.flush(X, file, size);
+        lab.send(X, &flush, size);
+    }
+    let known = target(&lab.call(X, &getattr(file))).version;
+    lab.fail_over();
+    lab.come_back(X);
+    lab.come_back(Y);
+
+    lab.take::<MClientCaps>(X);
+    let reply = lab.two(Op::Link, "f", "g").unwrap();
+    assert!(target(&reply).version < known, "the client ignores the link count in such a reply");
+
+    let grant = lab.take::<MClientCaps>(X).into_iter().rfind(|grant| grant.ino == file);
+    assert_eq!(grant.map(|grant| grant.nlink), Some(2));
+}
+
+#[test]
 fn a_rank_whose_replays_go_with_their_client_still_asks_to_become_active() {
     let mut lab = Lab::new();
     let mkdir = request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d");

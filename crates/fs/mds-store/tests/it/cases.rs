@@ -152,17 +152,41 @@ fn entries_cross_objects_and_expired_objects_go() {
     assert_eq!(objects.collect::<Vec<_>>(), ["200.00000000", "200.00000003"]);
 }
 
+fn catch_up(lab: &mut Lab, follower: &mut Store) {
+    for _ in 0..100 {
+        lab.idle(1);
+        lab.follow(follower);
+    }
+}
+
+#[test]
+fn a_follower_that_has_dropped_an_old_name_invents_no_version_for_its_snapshot() {
+    let mut lab = lab();
+    let mut follower = Store::follow(lab.config.clone());
+    let file = lab.create(Ino::ROOT, "file", FileType::File);
+    lab.edit(file, |inode| inode.size = 1);
+
+    let snap = lab.snapshot();
+    lab.edit(file, |inode| inode.size = 2);
+    catch_up(&mut lab, &mut follower);
+    lab.trim();
+
+    // This change is not trimmed, so the follower keeps the file. A second link makes it hold its own past.
+    lab.edit(file, |inode| inode.nlink = 2);
+    follower.set_limits(Limits { cache_bytes: 1, ..lab.config.limits });
+    catch_up(&mut lab, &mut follower);
+    follower.set_limits(lab.config.limits);
+    follower.take_over();
+    lab.replace(follower).unwrap();
+
+    lab.read(|store| store.load_version_after(file, SnapId(snap.0 - 1)));
+    assert_eq!(lab.store.version(file, snap).unwrap().inode.size, 1);
+}
+
 #[test]
 fn a_name_that_only_the_follower_still_has_does_not_make_a_new_fragment_damaged() {
     let mut lab = Lab::new(1, Limits { split_size: 4, ..Limits::default() });
     let mut follower = Store::follow(lab.config.clone());
-    let catch_up = |lab: &mut Lab, follower: &mut Store| {
-        for _ in 0..100 {
-            lab.idle(1);
-            lab.follow(follower);
-        }
-    };
-
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
     lab.create(dir, "old", FileType::File);
 

@@ -18,18 +18,8 @@ fn a_file_system_keeps_its_promises_under_faults() {
 }
 
 #[test]
-fn a_late_flush_for_a_removed_snapshot_leaves_another_clients_mode() {
-    assert_eq!(run(57_512_011_190, &Options::default()).violation, None);
-}
-
-#[test]
 fn a_write_behind_a_truncation_that_is_undone_leaves_the_size() {
     assert_eq!(run(80_266_220_486, &Options::default()).violation, None);
-}
-
-#[test]
-fn a_follower_that_takes_over_invents_no_version_for_a_snapshot() {
-    assert_eq!(run(98_992_191_904, &Options::default()).violation, None);
 }
 
 #[test]
