@@ -188,11 +188,14 @@ impl Mirrored {
     }
 
     /// Nothing fences a writer without the lock. If it is cut off until its watch expires, a write that it
-    /// has sent can land inside a mirror snapshot that is copied already.
-    fn may_differ(&self, client: &Client, block: usize) -> bool {
+    /// has sent can land inside a mirror snapshot that is copied already. The copy keeps what that had.
+    fn may_keep(&self, client: &Client, block: usize, stamp: u64) -> bool {
         let timeout = client.world().osd.borrow().watch_timeout();
         let register = &self.image.blocks.borrow()[block];
-        let is_overtaken = |moment: &Rc<Change>| register.has_slow_change(*moment.time().end(), timeout);
+        let is_overtaken = |moment: &Rc<Change>| {
+            register.has_slow_change(*moment.time().end(), timeout)
+                && register.allowed(&moment.time()).contains(&stamp)
+        };
         !self.image.is_always_locked.get() && self.moments.borrow().iter().any(is_overtaken)
     }
 
@@ -222,7 +225,8 @@ impl Mirrored {
         let copy = stamps_at(self.secondary(client)).await;
         let is_same = match (&original, &copy) {
             (Ok(original), Ok(copy)) if original.len() == copy.len() => {
-                (0..copy.len()).all(|block| original[block] == copy[block] || self.may_differ(client, block))
+                let mut differing = (0..copy.len()).filter(|block| original[*block] != copy[*block]);
+                differing.all(|block| self.may_keep(client, block, copy[block]))
             }
             _ => original == copy,
         };

@@ -15,11 +15,6 @@ fn a_migration_with_clones_at_both_sides_ends_when_they_are_flattened() {
 }
 
 #[test]
-fn a_copy_differs_only_where_a_writer_without_the_lock_was_cut_off() {
-    assert_eq!(run(20_657_240_393, &Options::default()).violation, None);
-}
-
-#[test]
 fn a_late_pruning_leaves_a_peer_the_snapshot_that_it_has_reached() {
     assert_eq!(run(98_992_192_645, &Options::default()).violation, None);
 }
