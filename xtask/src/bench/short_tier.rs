@@ -1,5 +1,5 @@
 //! `cargo xtask bench --short-tier`: the CPU time of the README's test command in a clean clone, beside
-//! that of `cargo build`, and of the last release's test command.
+//! that of `cargo build`, and of the test command of release 0.5.
 //!
 //! It counts the whole machine's time, so that daemons which leave their parents count, too.
 
@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 const LIMIT: Duration = Duration::from_secs(2 * 3600);
+/// The last release whose test command was `cargo xtask test`. The bound is relative to that command.
+const BASELINE: &str = "0.5";
 /// Outside the checkout, whose `.cargo` would count in a clone below it.
 const CLONE: &str = "/var/tmp/loligo-clone";
 /// The beginnings of variables that would choose another profile, or skip a build.
@@ -53,13 +55,13 @@ fn measure(commit: &str, arguments: &str) -> anyhow::Result<[f64; 2]> {
 
 pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask bench --short-tier");
-    let last = releases::find("last")?.context("there is no release")?;
+    let baseline = releases::find(BASELINE)?.with_context(|| format!("there is no release {BASELINE}"))?;
     let head = git::head()?;
     let build = measure(&head, "build")?;
     let tests = measure(&head, "test --workspace")?;
-    let released = measure(&last.commit, "xtask test")?;
+    let released = measure(&baseline.commit, "xtask test")?;
 
-    let released_name = format!("`cargo xtask test` of {}", last.number);
+    let released_name = format!("`cargo xtask test` of {BASELINE}");
     let rows = [("`cargo build`", build), ("`cargo test --workspace`", tests), (&released_name, released)];
     let mut text = format!("Measured on {}.\n\n| | minutes | CPU minutes |\n|---|---|---|\n", machine());
     for (name, [wall, cpu]) in rows {
@@ -68,7 +70,7 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
 
     let checks = [
         Check::new("CPU time, times the build's", tests[1] / build[1], Bound::AtMost(2.0)),
-        Check::new(format!("CPU time, times {}'s", last.number), tests[1] / released[1], Bound::AtMost(0.6)),
+        Check::new(format!("CPU time, times {BASELINE}'s"), tests[1] / released[1], Bound::AtMost(0.6)),
     ];
 
     text += &verdict::table(&checks);
