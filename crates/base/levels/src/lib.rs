@@ -91,6 +91,8 @@ levels! {
         V4 = 4,
         /// Release 0.6.
         V5 = 5,
+        /// Release 0.7.
+        V6 = 6,
     }
 }
 
@@ -107,6 +109,8 @@ levels! {
         V4 = 4,
         /// Release 0.6.
         V5 = 5,
+        /// Release 0.7.
+        V6 = 6,
     }
 }
 
