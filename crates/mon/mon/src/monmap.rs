@@ -8,6 +8,7 @@ use bytes::Bytes;
 use mon_core::StoredMonMap;
 use raft_group::store::{self, Opened};
 use replica::Proposal;
+use runtime::output::write_file;
 use runtime::{Config, System};
 use std::fs;
 use types::monmap::MonMap;
@@ -28,7 +29,7 @@ fn stored_map(opened: &mut Opened) -> anyhow::Result<StoredMonMap> {
 /// Writes the store's map to `path`.
 pub fn extract(config: &Config, path: &str) -> anyhow::Result<()> {
     let stored = stored_map(&mut store::read_all(&crate::setup::open_store(config)?)?)?;
-    fs::write(path, replica::encoded(stored.map())).with_context(|| path.to_owned())?;
+    write_file(path.as_ref(), &replica::encoded(stored.map())).with_context(|| path.to_owned())?;
     eprintln!("wrote monmap to {path}");
     Ok(())
 }

@@ -8,12 +8,12 @@ use crate::cloud::items;
 use anyhow::{Context, ensure};
 use cmdline::Output;
 use regex_lite::Regex;
+use runtime::output::{OutputFile, PRIVATE};
 use runtime::say;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use steward_core::Settings;
@@ -216,17 +216,19 @@ async fn run(Args { file, output, cluster }: Args) -> anyhow::Result<()> {
     }
 
     progress.step("the logs are read");
-    let archive = File::options().write(true).create_new(true).mode(0o600).open(&file);
+    let archive = OutputFile::create_new(&file, PRIVATE);
     let archive = archive.with_context(|| format!("cannot create {}", file.display()))?;
     let packed = Command::new("tar")
         .arg("-czC")
         .arg(work.path())
         .arg(&root)
-        .stdout(archive)
+        .stdout(archive.file().try_clone()?)
         .status()
         .context("cannot run tar")?;
 
     ensure!(packed.success(), "tar has failed");
+    archive.finish().with_context(|| format!("cannot write {}", file.display()))?;
+
     let file = file.display().to_string();
     output.line(&format!("{file} is written. It has names and addresses: read it before you send it"))?;
     output.document(&json!({"file": file}))

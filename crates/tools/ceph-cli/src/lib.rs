@@ -24,13 +24,11 @@ use matcher::Target;
 use monc::Answer;
 use options::Globals;
 use runtime::escaped;
-use runtime::output::OutputFile;
+use runtime::output::{self, OutputFile};
 use runtime::say::aside;
 use serde_json::{Map, Value, json};
 use session::Session;
-use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -340,14 +338,6 @@ fn may_print_secrets(words: &[String]) -> bool {
     )
 }
 
-/// A new file for secrets gets the mode 0600. An existing file keeps the mode that its owner has chosen.
-fn create_output(path: &Path, is_secret: bool) -> std::io::Result<OutputFile> {
-    if is_secret && !path.exists() {
-        File::options().write(true).create(true).truncate(false).mode(0o600).open(path)?;
-    }
-    OutputFile::create(path)
-}
-
 /// Opens the file of `-o`, before the command is sent.
 fn open_output(globals: &Globals, words: &[String]) -> anyhow::Result<Option<Output>> {
     let Some(path) = &globals.out_file else { return Ok(None) };
@@ -357,7 +347,8 @@ fn open_output(globals: &Globals, words: &[String]) -> anyhow::Result<Option<Out
 
     let can_not =
         |e: &std::io::Error| anyhow::anyhow!("Can't open output file {path}: {}", asok::file_text(path, e));
-    let file = create_output(&escaped::to_path(path), may_print_secrets(words)).map_err(|e| can_not(&e))?;
+    let mode = if may_print_secrets(words) { output::PRIVATE } else { output::PUBLIC };
+    let file = OutputFile::create_with_mode(&escaped::to_path(path), mode).map_err(|e| can_not(&e))?;
     for (what, db, name) in
         [("user", "/etc/passwd", &globals.setuser), ("group", "/etc/group", &globals.setgroup)]
     {
@@ -366,7 +357,7 @@ fn open_output(globals: &Globals, words: &[String]) -> anyhow::Result<Option<Out
             anyhow::anyhow!("Failed to change {what} ownership of {path}: there is no {what} {name}")
         })?;
         let (user, group) = if what == "user" { (Some(id), None) } else { (None, Some(id)) };
-        std::os::unix::fs::fchown(file.file(), user, group).map_err(|e| {
+        file.set_owner(user, group).map_err(|e| {
             anyhow::anyhow!("Failed to change {what} ownership of {path} to {id}: {}", asok::io_text(&e))
         })?;
     }

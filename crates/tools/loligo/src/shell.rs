@@ -70,7 +70,8 @@ pub fn write_man_pages(ManPagesArgs { folder }: &ManPagesArgs, all: Command) -> 
     std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     for (name, page) in man_pages(all)? {
         let path = folder.join(name);
-        std::fs::write(&path, page).with_context(|| format!("cannot write {}", path.display()))?;
+        runtime::output::write_file(&path, &page)
+            .with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
 }

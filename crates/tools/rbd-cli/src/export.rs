@@ -11,9 +11,8 @@ use rbd::diff::Changed;
 use rbd::stream::{DIFFS, IMAGE as BANNER, Property, Record, Version, is_zero};
 use rbd::sync::in_order;
 use runtime::escaped::to_path;
-use std::fs::File;
+use runtime::output::{self, OutputFile};
 use std::io::{self, Seek, SeekFrom, Write};
-use std::path::PathBuf;
 use types::rbd::{protection, snap_ns};
 use types::{Errno, SnapId};
 
@@ -33,24 +32,8 @@ pub fn path(args: &Args, arg_index: &mut usize) -> Result<String, Fail> {
 /// A file that is written, or stdout.
 pub enum Target {
     /// A file. Holes may stay in it.
-    File(NewFile),
+    File(OutputFile),
     Stdout(io::Stdout),
-}
-
-/// A file that is removed unless it is finished, so that nobody takes a part of an image or a diff for the
-/// whole. That includes SIGINT and SIGTERM, which drop the export where it stands.
-pub struct NewFile {
-    file: File,
-    path: PathBuf,
-    is_finished: bool,
-}
-
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        if !self.is_finished {
-            let _ = std::fs::remove_file(&self.path);
-        }
-    }
 }
 
 impl Target {
@@ -60,15 +43,14 @@ impl Target {
             return Ok(Target::Stdout(io::stdout()));
         }
 
-        let path = to_path(path);
-        let file = File::create_new(&path).map_err(|e| io_errno(&e))?;
-        Ok(Target::File(NewFile { file, path, is_finished: false }))
+        let file = OutputFile::create_new(&to_path(path), output::PUBLIC).map_err(|e| io_errno(&e))?;
+        Ok(Target::File(file))
     }
 
     /// Writes bytes behind the others.
     pub fn put(&mut self, bytes: &[u8]) -> Result<(), Errno> {
         let written = match self {
-            Target::File(new) => new.file.write_all(bytes),
+            Target::File(file) => file.write_all(bytes),
             Target::Stdout(out) => out.write_all(bytes),
         };
         written.map_err(|e| io_errno(&e))
@@ -77,26 +59,29 @@ impl Target {
     /// The same. Zeros become a hole where there can be one.
     fn put_sparse(&mut self, bytes: &[u8]) -> Result<(), Errno> {
         match self {
-            Target::File(new) if is_zero(bytes) => {
-                new.file.seek(SeekFrom::Current(bytes.len() as i64)).map(drop).map_err(|e| io_errno(&e))
+            Target::File(file) if is_zero(bytes) => {
+                file.seek(SeekFrom::Current(bytes.len() as i64)).map(drop).map_err(|e| io_errno(&e))
             }
             _ => self.put(bytes),
         }
     }
 
-    /// All is written.
-    pub fn finish(&mut self) -> Result<(), Errno> {
+    /// Declares the result whole. Only now does a file get its name.
+    pub fn finish(self) -> Result<(), Errno> {
         let done = match self {
-            Target::File(new) => {
-                // A hole at the end is no part of the file yet.
-                let sized = new.file.stream_position().and_then(|at| new.file.set_len(at));
-                new.is_finished = sized.is_ok();
-                sized
-            }
-            Target::Stdout(out) => out.flush(),
+            Target::File(file) => finish_sparse(file),
+            Target::Stdout(mut out) => out.flush(),
         };
         done.map_err(|e| io_errno(&e))
     }
+}
+
+fn finish_sparse(mut file: OutputFile) -> io::Result<()> {
+    // A hole at the end is not yet part of the file.
+    file.flush()?;
+    let end = file.stream_position()?;
+    file.file().set_len(end)?;
+    file.finish()
 }
 
 /// `rbd export`

@@ -7,6 +7,7 @@ use backup::{Backup, Progress, Repository, size};
 use cmdline::Output;
 use futures_util::{FutureExt, TryStreamExt};
 use jiff::Timestamp;
+use runtime::output::{OutputFile, PRIVATE};
 use runtime::say;
 use serde::Serialize;
 use std::ffi::OsStr;
@@ -221,16 +222,16 @@ async fn get(
         check_is_free(output)?;
     }
 
-    // The file gets its name when it is whole. Only its owner may read it, whatever the guest has allowed.
-    let folder = output.parent().filter(|folder| *folder != Path::new("")).unwrap_or(".".as_ref());
-    let partial = tempfile::Builder::new().prefix(".loligo-partial.").tempfile_in(folder);
-    let mut partial = partial.with_context(|| format!("cannot write into {folder:?}"))?;
-    let written = copy(download.await?, &entry, &mut partial).await?;
-    partial.as_file().sync_all()?;
-
-    let named = if replaces { partial.persist(output) } else { partial.persist_noclobber(output) };
-    named.map_err(|failure| failure.error).with_context(|| format!("cannot write {output:?}"))?;
-    std::fs::File::open(folder)?.sync_all()?;
+    // Only its owner may read the file, whatever the guest has allowed.
+    let cannot_write = || format!("cannot write {output:?}");
+    let file = if replaces {
+        std::path::absolute(output).and_then(OutputFile::private)
+    } else {
+        OutputFile::create_new(output, PRIVATE)
+    };
+    let mut file = file.with_context(cannot_write)?;
+    let written = copy(download.await?, &entry, &mut file).await?;
+    file.finish().with_context(cannot_write)?;
 
     format.line(&format!("{} is written: {}", printable(output.as_os_str()), size(written)))?;
     format.document(&serde_json::json!({"file": output.to_string_lossy(), "bytes": written}))
