@@ -69,7 +69,6 @@ table <<'END'
 1 -p $P get nope $F/x
 1 -p $P get a /nope/x
 1u -p $P get a
-0 -p $P put a /nope/x
 1 -p $P put a $T
 0 -p $P append a $T/hi
 0 -p $P append a /dev/null
@@ -228,7 +227,6 @@ table <<'END'
 0 -p $Q --object-locator lo get loc -
 0 list-inconsistent-pg $P
 1 list-inconsistent-pg nope
-0 list-inconsistent-obj x
 END
 cmp "$T/s/ls" "$T/o/ls"; "$T/ours" -p ro.s export - | cmp - "$T/s/export"
 PG=$("$LOLIGO" ceph osd map ro.s a -f json | json 'd["pgid"]'); rados --pgid "$PG" ls | grep -qx a; same "$("$T/ours" --pgid "$PG" ls)" "$(rados --pgid "$PG" ls)" "ls of a PG"

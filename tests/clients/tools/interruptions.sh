@@ -83,41 +83,43 @@ holds p object "$T/old"
 same "$(objects p)" object
 
 say "a put whose file is truncated meanwhile leaves the object"
-cp "$T/medium" "$T/source"
+cp "$T/large" "$T/source"
 our ceph osd pause 2>/dev/null
 "$LOLIGO" rados -p p -b 1M put object "$T/source" 2>"$T/said" &
 command=$!
 has_read() { grep -qsE '^pos:\s+[0-9]{7}' "/proc/$command/fdinfo/"*; }
 soon "the put does not read" has_read
-truncate -s 5M "$T/source"
+truncate -s 70M "$T/source"
 our ceph osd unpause 2>/dev/null
 ! wait "$command" || die "the put has succeeded"
 grep -q "truncated meanwhile" "$T/said" || die "the put said: $(cat "$T/said")"
 holds p object "$T/old"
 
-say "a killed append leaves the former bytes, and whole pieces of its input behind them"
-has_size() { our rados -p "$1" stat object | grep -q "size $2\$"; }
+say "a killed append leaves the object"
 for pool in p coded; do
   our rados -p $pool put object "$T/old"
-  feed "$T/medium" 9M rados -p $pool -b 4M append object -
-  soon "two pieces are not appended" has_size $pool $((9 << 20))
+  feed "$T/large" 73M rados -p $pool append object -
   kill_command
-  holds $pool object <(cat "$T/old" && head -c 8M "$T/medium")
+  holds $pool object "$T/old"
+
+  our rados -p $pool append object "$T/large"
+  holds $pool object <(cat "$T/old" "$T/large")
+  same "$(objects $pool)" object
 done
 has_attributes
 
 say "so does one whose file is truncated meanwhile, and it fails"
 reset
-cp "$T/medium" "$T/source"
+cp "$T/large" "$T/source"
 our ceph osd pause 2>/dev/null
 "$LOLIGO" rados -p p -b 1M append object "$T/source" 2>"$T/said" &
 command=$!
 soon "the append does not read" has_read
-truncate -s 5500K "$T/source"
+truncate -s 70M "$T/source"
 our ceph osd unpause 2>/dev/null
 ! wait "$command" || die "the append has succeeded"
 grep -q "truncated meanwhile" "$T/said" || die "the append said: $(cat "$T/said")"
-holds p object <(cat "$T/old" && head -c 5M "$T/medium")
+holds p object "$T/old"
 has_attributes
 reset
 

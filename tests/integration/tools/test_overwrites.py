@@ -2,13 +2,14 @@
 
 import os
 import stat
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from harness.built import LOLIGO
 from harness.cluster import loligo, loligo_refuses
-from harness.process import kill, refused, run, run_bytes
+from harness.process import attempt, kill, refused, run, run_bytes
 from harness.wait import wait_until
 
 OLD = os.urandom(6 << 20)
@@ -77,13 +78,55 @@ def test_only_its_owner_can_read_a_new_file_with_secrets(cluster, usual_umask):
 
 
 @pytest.mark.parametrize("command", ["export", "ls --output"])
-def test_a_killed_command_leaves_the_former_file(pool, export, paused, background, command):
+def test_a_killed_command_leaves_the_former_file_and_no_other(pool, export, paused, background, command):
     before = export.read_bytes()
-
     writer = background.start("writer", LOLIGO, "rados", "-p", pool, *command.split(), export)
-    wait_until("the partial file", lambda: list(Path().glob(f".loligo-partial-{writer.pid}-*")))
+
+    def is_writing():
+        """The kernel shows a file without a name as `FOLDER/#INODE (deleted)`."""
+        return f"{Path.cwd()}/#" in attempt("ls -l", f"/proc/{writer.pid}/fd").stdout.decode()
+
+    wait_until("the partial file", is_writing)
     kill(writer.pid)
     assert export.read_bytes() == before
+    assert sorted(os.listdir()) == ["export", "source", "writer.log"]
+
+
+@pytest.mark.parametrize(
+    "command", ["put object /absent/file", "append object /absent/file", "getomapval object key /absent/file"]
+)
+def test_a_file_that_cannot_be_opened_fails_the_command(pool, command):
+    loligo("rados -p", pool, "setomapval", "object", "key", "value")
+    loligo_refuses(1, "/absent/file.*No such file", "rados -p", pool, *command.split())
+
+
+def test_a_new_object_of_several_requests_is_absent_or_whole(pool):
+    large = NEW * 13
+    Path("source").write_bytes(large)
+    with subprocess.Popen([LOLIGO, "rados", "-p", pool, "put", "object", "-"], stdin=subprocess.PIPE) as writer:
+        writer.stdin.write(large[: 74 << 20])
+        writer.stdin.flush()
+        writer.kill()
+    loligo_refuses(1, "No such file", "rados -p", pool, "stat", "object")
+
+    loligo("rados -p", pool, "put", "object", "source")
+    assert get(pool) == large
+    assert run("rados -p", pool, "ls").split() == ["object"]
+
+
+def test_a_copy_of_a_pool_keeps_the_locators_of_its_objects(cluster, pool):
+    cluster.create_pool(f"{pool}-copy")
+    loligo("rados -p", pool, "--object-locator", "key", "put", "object", "-", stdin="bytes")
+
+    loligo("rados cppool", pool, f"{pool}-copy")
+    assert run("rados -p", f"{pool}-copy", "--object-locator", "key", "get", "object", "-") == "bytes"
+    cluster.remove_pool(f"{pool}-copy")
+
+
+def test_a_pool_of_another_application_is_not_initialized_for_images(cluster, name):
+    cluster.create_pool(name, application="cephfs")
+    loligo_refuses(1, "different application", "rbd pool init", name)
+    cluster.remove_pool(name)
 
 
 def test_an_import_replaces_all_of_an_object_or_nothing(pool, export):

@@ -7,18 +7,19 @@
 use super::fail::{Fail, errno, why};
 use super::objects::present;
 use super::pools::{Objects, cannot_list};
-use super::staging::{Staging, warn_in_place};
+use super::print::shown;
+use super::staging::{Staging, creation, is_conflict, warn_in_place};
 use super::work::Work;
 use bytes::Bytes;
 use denc::{Decoder, DencError, Encoder, Features};
-use messages::OpFlags;
 use osd_ops::ObjectInfo;
 use rados::op::Pairs;
 use rados::{Cluster, Errno, Op, Pool, op, pool::ALL_NAMESPACES};
 use runtime::output::OutputFile;
 use runtime::say::aside;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, Read, Seek, Write};
+use tempfile::SpooledTempFile;
 use types::{HObject, PgId, SnapId};
 
 const MAGIC: u32 = 0xffce_ffce;
@@ -29,6 +30,10 @@ const SHORT_MAGIC: u32 = 0xffce;
 const END_MAGIC: u32 = 0xecff_ffce;
 /// Bytes of an object in one section.
 const PIECE: u64 = 4 << 20;
+/// How often `export` reads an object that changes while it is read.
+const READ_ATTEMPTS: u32 = 5;
+/// Bytes of an exported object that wait in memory, and not in a temporary file, until it is read whole.
+const SPOOL_MEMORY: usize = 256 << 20;
 /// Pairs in one section.
 const PAIRS: u64 = 512;
 /// An imported object with more bytes or operations than these takes several requests, and is staged.
@@ -113,7 +118,29 @@ async fn export_pool(out: &mut dyn Write, pool: &Pool<Cluster>) -> Result<(), Fa
     Ok(out.flush()?)
 }
 
+/// Writes one version of an object, also while other clients change it.
 async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -> Result<(), Fail> {
+    for _ in 0..READ_ATTEMPTS {
+        let mut spool = SpooledTempFile::new(SPOOL_MEMORY);
+        match read_object(&mut spool, pool, &name).await {
+            Ok(()) => {
+                spool.rewind()?;
+                io::copy(&mut spool, out)?;
+                return Ok(());
+            }
+            // If it was deleted, there is no version to try again.
+            Err(Fail::Number(_, e)) if is_conflict(e) && e != Errno::ENOENT => {}
+            Err(Fail::Number(_, e)) => return Err(Fail::with("error from export", e)),
+            Err(e) => return Err(e),
+        }
+    }
+
+    aside(&format!("other clients change {} faster than it can be read", shown(&name)));
+    Err(Fail::with("error from export", Errno::EBUSY))
+}
+
+/// Writes an object's sections. Most objects take one request; the later ones assert its version.
+async fn read_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: &Bytes) -> Result<(), Fail> {
     let id = HObject {
         key: pool.key.clone(),
         nspace: pool.nspace.clone(),
@@ -134,14 +161,14 @@ async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -
         }),
     )?;
 
-    let failed = |e| Fail::with("error from export", e);
-    let mut offset = 0;
-    loop {
-        let piece = pool.read(name.clone(), offset, PIECE).await.map_err(failed)?;
-        if piece.is_empty() {
-            break;
-        }
+    let failed = |e| Fail::Number(String::new(), e);
+    let all = Op::read().read_at(0, PIECE).get_xattrs().omap_get_header().omap_get(b"", b"", PAIRS);
+    let first = pool.operate(name.clone(), all).await.map_err(failed)?;
+    let same_version = || Op::read().assert_version(first.user_version);
 
+    let mut offset = 0;
+    let mut piece = first.output(0);
+    while !piece.is_empty() {
         write_section(
             out,
             section::DATA,
@@ -151,30 +178,32 @@ async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -
                 e.blob(&piece);
             }),
         )?;
-
-        offset += piece.len() as u64;
         if (piece.len() as u64) < PIECE {
             break;
         }
+
+        offset += PIECE;
+        let next = pool.operate(name.clone(), same_version().read_at(offset, PIECE)).await;
+        piece = next.map_err(failed)?.output(1);
     }
 
-    let attrs = pool.get_xattrs(name.clone()).await.map_err(failed)?;
+    let attrs = op::pairs(&first.output(1)).map_err(failed)?;
     // As an OSD stores them.
     let attrs: Pairs = attrs.into_iter().map(|(k, v)| ([b"_", &k[..]].concat().into(), v)).collect();
     write_section(out, section::ATTRS, Some(&|e| e.put(&attrs)))?;
+    write_section(out, section::OMAP_HEADER, Some(&|e| e.blob(&first.output(2))))?;
 
-    let header = pool.operate(name.clone(), Op::read().omap_get_header()).await.map_err(failed)?.output(0);
-    write_section(out, section::OMAP_HEADER, Some(&|e| e.blob(&header)))?;
-    let mut after = Bytes::new();
+    let mut page = first.output(3);
     loop {
-        let page = pool.operate(name.clone(), Op::read().omap_get(&after, b"", PAIRS)).await;
-        let (pairs, more) = page.and_then(|a| op::omap_pairs(&a.output(0))).map_err(failed)?;
+        let (pairs, more) = op::omap_pairs(&page).map_err(failed)?;
         let Some((last, _)) = pairs.last_key_value() else { break };
         write_section(out, section::OMAP, Some(&|e| e.put(&pairs)))?;
-        after = last.clone();
         if !more {
             break;
         }
+
+        let next = pool.operate(name.clone(), same_version().omap_get(last, b"", PAIRS)).await;
+        page = next.map_err(failed)?.output(1);
     }
 
     Ok(write_section(out, section::OBJECT_END, None)?)
@@ -453,13 +482,6 @@ impl ObjectWriter {
             }
         }
     }
-}
-
-/// The request that creates an object with this content. An existing one is replaced, or with `keeps` the
-/// request fails.
-fn creation(content: Op, keeps: bool) -> Op {
-    let start = if keeps { Op::write() } else { Op::write().remove().last_flags(OpFlags::FAILOK) };
-    content.ops.into_iter().fold(start.create(true), Op::with)
 }
 
 /// Adds the operations that write one section of an object.

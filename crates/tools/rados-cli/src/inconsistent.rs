@@ -11,7 +11,6 @@ use osd_ops::inconsistent::{
 use osd_ops::info::{OI_ATTR, SS_ATTR};
 use osd_ops::{ObjectInfo, SnapSet};
 use rados::{Ask, Errno, Object, Op, Rados, op};
-use runtime::say::aside;
 use serde_json::{Value, json};
 use types::{PgId, SnapId};
 
@@ -21,9 +20,7 @@ const PAGE: usize = 32;
 pub async fn list(w: &mut Work<'_>, snapsets: bool) -> Result<(), Fail> {
     let Some(text) = w.words.get(1) else { return Err(Fail::Usage) };
     let Ok(pg) = text.text()?.parse::<PgId>() else {
-        // (Stock's exit code is 0 then.)
-        aside(&format!("bad pg: {text}"));
-        return Ok(());
+        return Err(Fail::Message(format!("bad pg: {text}")));
     };
 
     let mut epoch = 0;

@@ -15,6 +15,7 @@ mod omap;
 pub mod options;
 mod pools;
 pub mod print;
+mod put;
 mod runs;
 mod snaps;
 mod staging;
@@ -214,8 +215,8 @@ async fn command(w: &mut Work<'_>) -> Result<(), Fail> {
         "list-inconsistent-obj" => inconsistent::list(w, false).await,
         "list-inconsistent-snapset" => inconsistent::list(w, true).await,
         "get" => objects::get(w).await,
-        "put" => objects::put(w).await,
-        "append" => objects::append(w).await,
+        "put" => put::put(w).await,
+        "append" => put::append(w).await,
         "truncate" => objects::truncate(w).await,
         "create" => objects::create(w).await,
         "touch" => objects::touch(w).await,

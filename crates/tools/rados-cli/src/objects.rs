@@ -1,9 +1,9 @@
-//! Data of objects: `get`, `put` and their like.
+//! Commands about one object: `get`, `cp`, `rm`, `stat` and their like.
 
 use super::fail::{Fail, errno, why};
 use super::options::not_integer;
 use super::print::shown;
-use super::staging::Staging;
+use super::staging::is_conflict;
 use super::word::{Word, bytes_of};
 use super::work::{Work, pool_named, send};
 use bytes::Bytes;
@@ -12,14 +12,11 @@ use rados::{Errno, Op, Pool, op};
 use runtime::output::OutputFile;
 use runtime::say::aside;
 use std::collections::VecDeque;
-use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::Write;
 use types::{SnapId, Utime};
 
 /// Requests of one transfer that are in flight at once.
 const AHEAD: usize = 4;
-/// `put` changes an existing object in one request up to this size. OSDs take 90 MiB by default.
-const ONE_REQUEST_MAX: usize = 64 << 20;
 
 pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
     let name = w.pool()?.0.to_owned();
@@ -44,241 +41,40 @@ pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
     }
 }
 
-/// Reads an object piece by piece, some of them ahead, until one is short.
+/// Reads one version of an object piece by piece, some of them ahead, until one is short.
 async fn copy_out(
     pool: &Pool<rados::Cluster>,
     object: &Bytes,
     size: u64,
     out: &mut dyn Write,
 ) -> Result<(), Fail> {
-    let read = |offset| send(pool, object.clone(), Op::read().read_at(offset, size));
-
-    // (Most objects are one piece: nothing is asked ahead before there is a second one.)
-    let mut next = size;
-    let mut waiting = VecDeque::from([read(0)]);
-    while let Some(piece) = waiting.pop_front() {
-        let piece = piece.await.map_err(|e| Fail::Number(String::new(), e))?.output(0);
-        if piece.len() as u64 == size {
-            while waiting.len() < AHEAD {
-                waiting.push_back(read(next));
-                next = next.saturating_add(size);
-            }
-        } else {
-            waiting.clear();
-        }
-
-        out.write_all(&piece)?;
-    }
-
-    Ok(())
-}
-
-/// Input in pieces. The last one is empty.
-struct Input {
-    path: Word,
-    /// `None` for the standard input.
-    file: Option<File>,
-    /// The file's length when it was opened.
-    length: u64,
-    size: u64,
-    /// Pieces that were read ahead.
-    ahead: VecDeque<Bytes>,
-}
-
-impl Input {
-    /// None when there is no such file. Stock says so and ends without an error.
-    fn open(path: &Word, size: u64) -> Option<Input> {
-        let file = if path == "-" {
-            None
-        } else {
-            let say = |e: &io::Error| aside(&format!("error reading input file {path}: {}", why(errno(e))));
-            Some(File::open(path.path()).inspect_err(say).ok()?)
-        };
-
-        let mut input = Input { path: path.clone(), file, length: 0, size, ahead: VecDeque::new() };
-        input.length = input.present_length();
-        Some(input)
-    }
-
-    /// 0 for all but regular files.
-    fn present_length(&self) -> u64 {
-        let found = self.file.as_ref().and_then(|file| file.metadata().ok());
-        found.filter(|found| found.is_file()).map_or(0, |found| found.len())
-    }
-
-    fn piece(&mut self) -> Result<Bytes, Errno> {
-        match self.ahead.pop_front() {
-            Some(piece) => Ok(piece),
-            None => self.read(),
-        }
-    }
-
-    fn read(&mut self) -> Result<Bytes, Errno> {
-        let mut piece = Vec::new();
-        let read = match &self.file {
-            Some(file) => file.take(self.size).read_to_end(&mut piece),
-            None => io::stdin().lock().take(self.size).read_to_end(&mut piece),
-        };
-        if let Err(e) = read {
-            aside(&format!("error reading input file {}: {}", self.path, why(errno(&e))));
-            return Err(errno(&e));
-        }
-
-        if (piece.len() as u64) < self.size && self.present_length() < self.length {
-            aside(&format!("error reading input file {}: it was truncated meanwhile", self.path));
-            return Err(Errno::EIO);
-        }
-        Ok(piece.into())
-    }
-
-    /// Reads ahead until more than `limit` bytes wait. True when the input ends before that.
-    fn ends_within(&mut self, limit: usize) -> Result<bool, Errno> {
-        let mut waiting: usize = self.ahead.iter().map(Bytes::len).sum();
-        while waiting <= limit {
-            if self.ahead.back().is_some_and(Bytes::is_empty) {
-                return Ok(true);
-            }
-            let piece = self.read()?;
-            waiting += piece.len();
-            self.ahead.push_back(piece);
-        }
-
-        Ok(false)
-    }
-}
-
-pub async fn put(w: &mut Work<'_>) -> Result<(), Fail> {
-    let (name, pool) = w.pool()?;
-    let (object, args) = w.object(1)?;
-    let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
-    let done = put_object(&pool, &object, &mut input, w.options.offset).await;
-    done.map_err(|e| Fail::with(format_args!("error putting {name}/{}", shown(&object)), e))
-}
-
-/// Writes the input to an object. An existing one changes in one step, and only once all input is read.
-async fn put_object(
-    pool: &Pool<rados::Cluster>,
-    object: &Bytes,
-    input: &mut Input,
-    offset: Option<u64>,
-) -> Result<(), Errno> {
-    let is_one_piece = input.ends_within(input.size as usize)?;
-    if is_one_piece || pool.snap != SnapId::HEAD || pool.stat(object.clone()).await == Err(Errno::ENOENT) {
-        return copy_in(pool, object, input, offset).await;
-    }
-
-    if input.ends_within(ONE_REQUEST_MAX)? {
-        let whole = input.ahead.make_contiguous().concat();
-        match pool.operate(object.clone(), first_write(whole.into(), offset)).await {
-            // `osd_max_write_size` is smaller.
-            Err(Errno::EMSGSIZE) => {}
-            written => return written.map(drop),
-        }
-    }
-    put_staged(pool, object, input, offset).await
-}
-
-/// Writes to a copy of the object, which then replaces it. The copy brings the xattrs and the omap along.
-async fn put_staged(
-    pool: &Pool<rados::Cluster>,
-    object: &Bytes,
-    input: &mut Input,
-    offset: Option<u64>,
-) -> Result<(), Errno> {
-    // An object that cannot be examined cannot be copied either, which `Staging::begin` reports.
-    let found = pool.operate(object.clone(), Op::read().stat()).await;
-    let version = found.map_or(0, |answer| answer.user_version);
-    let former = pool.object(object.clone());
-    let copy = Op::write().copy_from(&former.name, &former.locator, SnapId::HEAD, 0);
-    let Some(mut staging) = Staging::begin(pool, object, copy).await? else {
-        return copy_in(pool, object, input, offset).await;
+    let failed = |e| Fail::Number(String::new(), e);
+    let first = pool.operate(object.clone(), Op::read().read_at(0, size)).await.map_err(failed)?;
+    let read = |offset| {
+        send(pool, object.clone(), Op::read().assert_version(first.user_version).read_at(offset, size))
     };
 
-    match fill(&mut staging, input, offset).await {
-        Ok(()) => staging.commit(Op::write().assert_version(version)).await,
-        Err(e) => {
-            staging.discard().await;
-            Err(e)
-        }
-    }
-}
-
-async fn fill(staging: &mut Staging, input: &mut Input, offset: Option<u64>) -> Result<(), Errno> {
-    let first = input.piece()?;
-    let mut at = offset.unwrap_or(0).saturating_add(first.len() as u64);
-    staging.write(first_write(first, offset)).await?;
-
-    loop {
-        let piece = input.piece()?;
-        if piece.is_empty() {
-            return Ok(());
-        }
-        let length = piece.len() as u64;
-        staging.write(Op::write().write_at(at, piece)).await?;
-        at = at.saturating_add(length);
-    }
-}
-
-/// The request for the beginning of the input. Without an offset it replaces what was there.
-fn first_write(data: Bytes, offset: Option<u64>) -> Op {
-    match offset {
-        None => Op::write().write_full(data),
-        Some(start) if data.is_empty() => Op::write().write_full(data).truncate(start),
-        Some(start) => Op::write().write_at(start, data),
-    }
-}
-
-/// Writes an object in place, piece by piece.
-async fn copy_in(
-    pool: &Pool<rados::Cluster>,
-    object: &Bytes,
-    input: &mut Input,
-    offset: Option<u64>,
-) -> Result<(), Errno> {
-    let first = input.piece()?;
-    let mut at = offset.unwrap_or(0).saturating_add(first.len() as u64);
-    pool.operate(object.clone(), first_write(first, offset)).await?;
-
-    // The others need not wait for each other: writes of one client to one object keep their order.
+    let mut piece = first.output(0);
+    let mut next = size;
     let mut waiting = VecDeque::new();
-    loop {
-        let piece = input.piece()?;
-        if piece.is_empty() {
-            break;
+    while piece.len() as u64 == size {
+        while waiting.len() < AHEAD {
+            waiting.push_back(read(next));
+            next = next.saturating_add(size);
         }
+        out.write_all(&piece)?;
 
-        if waiting.len() == AHEAD
-            && let Some(oldest) = waiting.pop_front()
-        {
-            oldest.await?;
-        }
-
-        let length = piece.len() as u64;
-        waiting.push_back(send(pool, object.clone(), Op::write().write_at(at, piece)));
-        at = at.saturating_add(length);
+        piece = match waiting.pop_front().expect("reads were just queued").await {
+            Ok(answer) => answer.output(1),
+            Err(e) if is_conflict(e) => {
+                aside(&format!("another client has changed {} while it was read", shown(object)));
+                return Err(failed(Errno::EBUSY));
+            }
+            Err(e) => return Err(failed(e)),
+        };
     }
-    for write in waiting {
-        write.await?;
-    }
-    Ok(())
-}
 
-pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
-    let (name, pool) = w.pool()?;
-    let (object, args) = w.object(1)?;
-    let failed = |e| Fail::with(format_args!("error appending {name}/{}", shown(&object)), e);
-    let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
-
-    // (One after the other: a piece behind one that failed would stand in its place.)
-    let mut piece = input.piece().map_err(failed)?;
-    loop {
-        pool.append(object.clone(), piece).await.map_err(failed)?;
-        piece = input.piece().map_err(failed)?;
-        // An erasure coded pool refuses even an empty append behind a partial stripe.
-        if piece.is_empty() {
-            return Ok(());
-        }
-    }
+    Ok(out.write_all(&piece)?)
 }
 
 pub async fn truncate(w: &mut Work<'_>) -> Result<(), Fail> {

@@ -7,6 +7,7 @@ use super::work::{Work, word_of};
 use super::xattr::stdin;
 use bytes::Bytes;
 use rados::{Errno, Op, op, pool::key_set};
+use runtime::output::write_file;
 use runtime::say::aside;
 use std::io::Write;
 
@@ -46,12 +47,8 @@ fn show(out: &mut dyn Write, what: &str, bytes: &Bytes, file: Option<&Word>) -> 
         return Ok(out.write_all(bytes)?);
     }
 
-    // (Stock says so and ends without an error.)
-    if let Err(e) = std::fs::write(path.path(), bytes) {
-        aside(&format!("failed to open file: {}", why(errno(&e))));
-    }
-
-    Ok(())
+    let written = write_file(&path.path(), bytes);
+    written.map_err(|e| Fail::with(format_args!("error writing {path}"), errno(&e)))
 }
 
 pub async fn keys(w: &mut Work<'_>) -> Result<(), Fail> {

@@ -266,7 +266,10 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
                 [from.as_bytes(), b":", &name, &key, b" => ", to.as_bytes(), b":", &name, b"\n"];
             w.out.write_all(&line.concat())?;
 
-            (source.key, source.nspace, target.nspace) = (x.key, x.nspace.clone(), x.nspace);
+            source.key = x.key.clone();
+            source.nspace = x.nspace.clone();
+            target.key = x.key;
+            target.nspace = x.nspace;
             copy_object(&source, x.name.clone(), &target, x.name).await.map_err(|e| {
                 aside(&format!("error copying object: {}", why(e)));
                 failed(e)

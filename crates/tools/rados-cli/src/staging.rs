@@ -9,6 +9,7 @@
 use super::fail::why;
 use super::print::shown;
 use bytes::Bytes;
+use messages::OpFlags;
 use rados::{Cluster, Errno, Op, Pool};
 use runtime::say::aside;
 use types::SnapId;
@@ -94,12 +95,19 @@ impl Staging {
     }
 }
 
+/// The request that creates an object with this content. An existing one is replaced, or with `keeps` the
+/// request fails.
+pub fn creation(content: Op, keeps: bool) -> Op {
+    let start = if keeps { Op::write() } else { Op::write().remove().last_flags(OpFlags::FAILOK) };
+    content.ops.into_iter().fold(start.create(true), Op::with)
+}
+
 /// Tells the user that an interruption would leave a part of this object.
 pub fn warn_in_place(target: &Bytes, reason: &str) {
     aside(&format!("warning: cannot stage {}, so it is written in place: {reason}", shown(target)));
 }
 
 /// The errors of an assertion about a version.
-fn is_conflict(e: Errno) -> bool {
+pub fn is_conflict(e: Errno) -> bool {
     matches!(e, Errno::ERANGE | Errno::EOVERFLOW | Errno::ENOENT)
 }

@@ -7,7 +7,6 @@ use super::spec::Names;
 use rados::{Local, Pool, monitors};
 use rbd::directory;
 use rbd::stats::{self, Stats};
-use runtime::say::aside;
 use serde_json::json;
 use types::Errno;
 
@@ -25,9 +24,7 @@ pub async fn init(call: &Call) -> Done {
     match answer.code {
         0.. => {}
         e if e == Errno::EPERM.negated() => {
-            // (As with stock's, the exit code does not tell.)
-            aside("rbd: pool already registered to a different application.");
-            return Ok(());
+            return Err(Fail::new(Errno::EPERM, "rbd: pool already registered to a different application."));
         }
         e => return Err(Fail::at("rbd: error registered application", Errno::new(-e))),
     }
