@@ -206,9 +206,11 @@ pub async fn name_of<R: Rados>(pool: &Pool<R>, id: &str) -> Result<String, Errno
 /// Makes a group. EEXIST when there is one of that name.
 pub async fn create<R: Rados>(pool: &Pool<R>, name: &str) -> Result<(), Errno> {
     let id = new_id(&pool.rados);
-    pool.operate(DIRECTORY, names_op("group_dir_add", name, &id)).await?;
-    if let Err(e) = pool.operate(header(&id), Op::write().create(true)).await {
-        pool.operate(DIRECTORY, names_op("group_dir_remove", name, &id)).await?;
+
+    // The name comes last, so that it never leads to a group without a header.
+    pool.operate(header(&id), Op::write().create(true)).await?;
+    if let Err(e) = pool.operate(DIRECTORY, names_op("group_dir_add", name, &id)).await {
+        pool.remove(header(&id)).await?;
         return Err(e);
     }
 
@@ -430,13 +432,18 @@ pub async fn snap_create_with<R: Host>(
     name: &str,
     quiesce: Quiesce,
 ) -> Result<(), Errno> {
+    if name.is_empty() {
+        return Err(Errno::EINVAL);
+    }
+    if snaps(pool, group).await?.iter().any(|snap| snap.name == name) {
+        return Err(Errno::EEXIST);
+    }
+
+    // The snapshot gets its name when it is complete, so that an interrupted one blocks no second attempt.
     let members = members(pool, group).await?;
-    let mut snap = GroupSnap {
-        id: new_id(&pool.rados),
-        name: name.to_owned(),
-        state: taken::INCOMPLETE,
-        parts: Vec::new(),
-    };
+    let id = new_id(&pool.rados);
+    let partial_name = format!("{name}.partial-{id}");
+    let snap = GroupSnap { id, name: partial_name, state: taken::INCOMPLETE, parts: Vec::new() };
     set_snap(pool, group, &snap).await?;
 
     let belongs = Belongs { pool: pool.id.0, group: group.to_owned(), snap: snap.id.clone() };
@@ -450,16 +457,20 @@ pub async fn snap_create_with<R: Host>(
         quiesced(images, quiesce, take).await
     };
 
-    match with_images(pool, ids, work).await {
+    let failure = match with_images(pool, ids, work).await {
         Ok(parts) => {
-            (snap.parts, snap.state) = (parts, taken::YES);
-            set_snap(pool, group, &snap).await
+            let complete = GroupSnap { id: snap.id.clone(), name: name.to_owned(), state: taken::YES, parts };
+            match set_snap(pool, group, &complete).await {
+                // Another client has taken the name meanwhile.
+                Err(Errno::EEXIST) => Errno::EEXIST,
+                named => return named,
+            }
         }
-        Err(e) => {
-            snap_remove(pool, group, &snap).await?;
-            Err(e)
-        }
-    }
+        Err(e) => e,
+    };
+
+    snap_remove(pool, group, &snap).await?;
+    Err(failure)
 }
 
 /// Removes a group's snapshot from all images that have it.

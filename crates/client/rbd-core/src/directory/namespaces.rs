@@ -59,7 +59,13 @@ pub async fn namespace_create<R: Rados>(pool: &Pool<R>, name: &str) -> Result<()
     if name.is_empty() {
         return Err(Errno::EINVAL);
     }
-    namespace_op(pool, "namespace_add", name).await?;
+
+    match namespace_op(pool, "namespace_add", name).await {
+        // An interrupted creation has listed the namespace, but not opened it for images.
+        Err(Errno::EEXIST) if !namespace_exists(pool, name).await? => {}
+        added => added?,
+    }
+
     let ready = Op::write().rbd("dir_state_set", |e| e.u8(0));
     pool.in_namespace(name.to_owned()).operate(names::DIRECTORY, ready).await.map(drop)
 }
