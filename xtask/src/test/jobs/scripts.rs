@@ -280,6 +280,7 @@ pub const SCRIPTS: &[Row] = &[
     ("tools/container", "tools gateway", 60, 0.6),
     ("tools/daemons", "tools ops cloud host fs gateway web client", 45, 0.3),
     ("tools/interruptions", "tools", 50, 0.8),
+    ("tools/partial_work", "tools client ops cloud", 400, 1.0),
     ("tools/undone", "tools cloud gateway", 100, 0.5),
     ("tools/up_restore", "tools ops cloud host fs gateway", 120, 0.8),
     ("tools/volume", "tools ops", 60, 0.2),

@@ -1,0 +1,1 @@
+"""The tester of partial work: an interrupted command leaves its result absent or whole."""
