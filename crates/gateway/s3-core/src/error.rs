@@ -209,7 +209,7 @@ impl From<Store> for Error {
             Store::NotFinalized(..) => Code::NotImplemented,
             Store::Full => Code::InsufficientCapacity,
             Store::NoSuchClass(_) => Code::InvalidStorageClass,
-            Store::LeaseExpired | Store::DataGone | Store::InDoubt | Store::Unprepared => {
+            Store::LeaseExpired | Store::DataGone | Store::InDoubt | Store::NoAnswer | Store::Unprepared => {
                 Code::ServiceUnavailable
             }
             Store::Damaged(_) | Store::Rados(_) => Code::InternalError,

@@ -24,7 +24,14 @@ impl Store {
         seconds
     }
 
-    /// The same, or a somewhat earlier second that costs no request. That is safe for setting a deadline, and
+    /// Milliseconds since 1970 that have passed by this gateway's clock and by the OSD's. Locks and lifecycle
+    /// rules go by it, so that one clock which is ahead destroys nothing early.
+    pub(crate) async fn confirmed_now(&self) -> u64 {
+        let end_of_second = self.osd_seconds().await * 1000 + 999;
+        self.now().min(end_of_second)
+    }
+
+    /// [`Store::osd_seconds`], or a somewhat earlier second that costs no request. That is safe for setting a deadline, and
     /// for deciding that one has passed.
     pub(crate) async fn recent_osd_seconds(&self) -> u64 {
         let validity = Duration::from_secs(self.tuning.fence) / 4;

@@ -5,6 +5,9 @@ use types::Errno;
 /// A result of the store.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+/// Stands for [`Error::NoAnswer`]. No OSD gives it.
+pub(crate) const NO_ANSWER: Errno = Errno::ENOLINK;
+
 /// Why the store did not do something.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -44,6 +47,8 @@ pub enum Error {
     DataGone,
     #[error("The connection to an OSD was lost, and the change may or may not have been made.")]
     InDoubt,
+    #[error("An OSD of a data pool does not answer.")]
+    NoAnswer,
     #[error("The pool is not prepared for S3: run `loligo s3 init`.")]
     Unprepared,
     #[error("{0} needs format level {1}: the operator must finalize the upgrade first.")]
@@ -59,6 +64,7 @@ impl From<Errno> for Error {
         match errno {
             Errno::ENOSPC | Errno::EDQUOT => Error::Full,
             Errno::EBADMSG => Error::Damaged("A record"),
+            NO_ANSWER => Error::NoAnswer,
             other => Error::Rados(other),
         }
     }

@@ -14,6 +14,7 @@ use rados_core::op::{self, Cmp, Pairs};
 use rados_core::pool::key_set;
 use rados_core::{Answer, Object, Op};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use types::Errno;
 
 /// The shard that begins each index.
@@ -30,6 +31,16 @@ const ABSENT_MAX: u32 = 64;
 pub(crate) struct Header {
     pub layout: Layout,
     pub counters: Counters,
+    /// The RADOS version, which rises with each change of the shard.
+    pub version: u64,
+}
+
+/// A shard of an index at one moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardState {
+    pub names: Range<Bytes>,
+    pub id: u64,
+    version: u64,
 }
 
 pub(crate) fn shard_name(bucket: u64, shard: u64) -> String {
@@ -59,7 +70,7 @@ impl Store {
         };
         let counters = Some(answer.output(1)).filter(|bytes| !bytes.is_empty());
         let counters = counters.as_ref().map(decode).transpose()?.unwrap_or_default();
-        Ok(Some(Header { layout: decode(&answer.output(0))?, counters }))
+        Ok(Some(Header { layout: decode(&answer.output(0))?, counters, version: answer.user_version }))
     }
 
     /// The deadline must have been taken before the reason to make the shard was seen. Nothing removes a
@@ -140,13 +151,37 @@ impl Store {
         Ok(())
     }
 
-    /// Runs a call of the class on the shard that has a position, whatever stands in the way.
-    pub(crate) async fn on_shard(&self, bucket: &Bucket, position: &Bytes, op: Op) -> Result<(u64, Answer)> {
+    /// A version that a shard has had, or 0.
+    pub(crate) fn known_version(&self, bucket: &Bucket, shard: u64) -> u64 {
+        self.shard_versions.borrow().get(&(bucket.id, shard)).copied().unwrap_or(0)
+    }
+
+    fn note_version(&self, bucket: &Bucket, shard: u64, version: u64) {
+        let mut versions = self.shard_versions.borrow_mut();
+        if versions.len() >= ROUTES_MAX {
+            versions.clear();
+        }
+
+        let known = versions.entry((bucket.id, shard)).or_default();
+        *known = version.max(*known);
+    }
+
+    /// Runs a call of the class on the shard that has a position, whatever stands in the way. `op_for` makes
+    /// the request for each shard that is tried.
+    pub(crate) async fn on_shard(
+        &self,
+        bucket: &Bucket,
+        position: &Bytes,
+        op_for: &mut dyn FnMut(u64) -> Result<Op>,
+    ) -> Result<(u64, Answer)> {
         let mut absent = 0;
         loop {
             let (low, shard) = self.route(bucket, position);
-            let refusal = match self.submit_to_shard(bucket, shard, op.clone()).await {
-                Ok(answer) => return Ok((shard, answer)),
+            let refusal = match self.submit_to_shard(bucket, shard, op_for(shard)?).await {
+                Ok(answer) => {
+                    self.note_version(bucket, shard, answer.user_version);
+                    return Ok((shard, answer));
+                }
                 Err(errno @ (Errno::ENOENT | Errno::ESTALE | Errno::EBUSY | Errno::EROFS)) => errno,
                 Err(errno) => return Err(errno.into()),
             };
@@ -193,10 +228,38 @@ impl Store {
         position: Bytes,
         scans: Vec<Scan>,
     ) -> Result<(u64, Reply)> {
-        let read = Read { position, scans };
-        let (shard, answer) = self.on_shard(bucket, &read.position, call(Op::read(), "read", &read)).await?;
+        let (shard, reply, _) = self.read_with(bucket, Read { position, scans }, |op| op).await?;
+        Ok((shard, reply))
+    }
+
+    /// Scans a shard, and runs further reads at the same moment. Their outputs in the answer begin at 1.
+    pub(crate) async fn read_with(
+        &self,
+        bucket: &Bucket,
+        read: Read,
+        add_reads: impl FnOnce(Op) -> Op,
+    ) -> Result<(u64, Reply, Answer)> {
+        let op = add_reads(call(Op::read(), "read", &read));
+        let (shard, answer) = self.on_shard(bucket, &read.position, &mut |_| Ok(op.clone())).await?;
+
         let reply: Reply = decode(&answer.output(0))?;
-        if reply.found.len() == read.scans.len() { Ok((shard, reply)) } else { Err(Errno::EIO.into()) }
+        if reply.found.len() == read.scans.len() {
+            Ok((shard, reply, answer))
+        } else {
+            Err(Errno::EIO.into())
+        }
+    }
+
+    /// The shards of a bucket's index, in the order of their names. One that is the same in two calls has not
+    /// changed between them.
+    pub async fn shard_states(&self, bucket: &Bucket) -> Result<Vec<ShardState>> {
+        let mut states = Vec::new();
+        let mut low = Bytes::new();
+        for (id, Header { layout, version, .. }) in self.chain(bucket).await? {
+            states.push(ShardState { names: low..layout.high.clone(), id, version });
+            low = layout.high;
+        }
+        Ok(states)
     }
 
     /// All shards in the order of their names.

@@ -1,5 +1,6 @@
 //! [`Io`]: what the store needs of its host. It is a trait object, so the store is compiled once.
 
+use crate::error::NO_ANSWER;
 use bytes::Bytes;
 use messages::OsdFlags;
 use rados_core::{Answer, Ask, Host, Object, Op, monitors};
@@ -112,11 +113,23 @@ impl Future for Pending {
 
 /// Sends at once. A write to a full pool fails or frees space; it never waits for that.
 pub(crate) fn request(io: &dyn Io, object: Object, op: Op) -> Pending {
+    request_within(io, object, op, None)
+}
+
+/// Sends a request that fails with [`NO_ANSWER`] if no OSD answers in time. It may still run afterwards.
+pub(crate) fn request_within(io: &dyn Io, object: Object, op: Op, timeout: Option<Duration>) -> Pending {
     let try_full = if op.flags.has(OsdFlags::WRITE) { OsdFlags::FULL_TRY } else { OsdFlags::default() };
+    let request = Ask { timeout, ..Ask::new(object, op.flags | try_full, op.ops) };
+
     let pending = Pending::default();
     let result = pending.clone();
-    let request = Ask::new(object, op.flags | try_full, op.ops);
-    io.send(request, Box::new(move |answer| result.resolve(answer.checked())));
+    let resolve = move |answer: Answer| {
+        // The class's method `before` gives ETIMEDOUT, too, but an OSD's answer repeats the operations.
+        let is_late =
+            timeout.is_some() && answer.result == Errno::ETIMEDOUT.negated() && answer.ops.is_empty();
+        result.resolve(if is_late { Err(NO_ANSWER) } else { answer.checked() });
+    };
+    io.send(request, Box::new(resolve));
     pending
 }
 

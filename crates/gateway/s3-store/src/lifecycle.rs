@@ -130,11 +130,12 @@ impl Store {
                 return Ok(());
             }
 
+            let now = self.confirmed_now().await;
             let mut due = Vec::new();
             for Entry { name, item, is_latest } in page.entries {
                 let Some(version) = item else { continue };
                 newer = newer.filter(|_| !is_latest);
-                if let Some(deletion) = verdict(&bucket, &name, &version, newer, self.now()) {
+                if let Some(deletion) = verdict(&bucket, &name, &version, newer, now) {
                     let ignores_locks = self.has(Bug::LifecycleIgnoresLocks);
                     due.push((name.clone(), Deletion { ignores_locks, ..deletion }));
                 }
@@ -178,10 +179,11 @@ impl Store {
                     Query { prefix, marker: (&marker.0, marker.1), max, ..Query::default() },
                 )
                 .await?;
+            let now = self.confirmed_now().await;
             for (name, upload) in page.entries.into_iter().filter_map(|entry| Some((entry.name, entry.item?)))
             {
                 let days = rules_of(bucket, &name).filter_map(|rule| rule.upload_days).min();
-                if days.is_some_and(|days| after_days(upload.initiated, days) <= self.now()) {
+                if days.is_some_and(|days| after_days(upload.initiated, days) <= now) {
                     match self.abort_upload(bucket, &name, upload.upload_id()).await {
                         Err(Error::NoSuchUpload) => {}
                         other => other?,

@@ -9,7 +9,7 @@ use crate::version::{Attributes, Object, Owner, Version, VersionId};
 use crate::writer::UncommittedContent;
 use bytes::Bytes;
 use cls::s3::table::{CURRENT, NULLS, TASKS, VERSIONS};
-use cls::s3::{Change, Detail, Row, decode, encode};
+use cls::s3::{Change, Detail, Row, Scan, decode, encode};
 
 /// What must hold of the version that a change replaces or removes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -251,10 +251,13 @@ impl Store {
     /// A version, or the latest. That may be a delete marker.
     pub async fn get(&self, bucket: &Bucket, name: &str, id: Option<VersionId>) -> Result<Object> {
         let mut transaction = Transaction::new(self, bucket, name);
-        if id.is_none()
-            && let Some(row) = transaction.get(transaction.key(CURRENT, &[]), Detail::Payloads).await?
-        {
-            return Object::of(&row);
+        if id.is_none() {
+            let prefix = transaction.key(CURRENT, &[]);
+            let scan = Scan { prefix, max: 1, detail: Detail::Payloads, ..Scan::default() };
+            let (_, reply) = self.read(bucket, transaction.commit.name.clone(), vec![scan]).await?;
+            if let Some((_, Some(row))) = reply.found[0].rows.first() {
+                return Object::of(row);
+            }
         }
 
         let (history, _) = History::read(&mut transaction, id, Detail::Payloads, Vec::new()).await?;
@@ -349,8 +352,9 @@ impl Store {
                 }
                 None => return Ok(None),
                 Some(stored) => {
-                    if stored.version.is_locked(self.now(), deletion.bypasses_governance)
-                        && !deletion.ignores_locks
+                    let has_retention = stored.version.attributes.retention.is_some();
+                    let now = if has_retention { self.confirmed_now().await } else { self.now() };
+                    if stored.version.is_locked(now, deletion.bypasses_governance) && !deletion.ignores_locks
                     {
                         return Err(Error::Locked);
                     }
@@ -390,9 +394,10 @@ impl Store {
         bypasses_governance: bool,
         change: &dyn Fn(&Version) -> Result<Attributes, E>,
     ) -> Result<Version, E> {
+        let now = if bucket.lock.is_some() { self.confirmed_now().await } else { self.now() };
         let checked = |version: &Version| {
             let attributes = change(version)?;
-            if !version.lock_allows(&attributes, self.now(), bypasses_governance) {
+            if !version.lock_allows(&attributes, now, bypasses_governance) {
                 return Err(Error::Locked.into());
             }
             Ok(attributes)

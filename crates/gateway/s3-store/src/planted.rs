@@ -35,4 +35,10 @@ pub enum Bug {
     NoReceipt,
     /// An upload goes on under a collected lease that a resend has brought back.
     RevivedLease,
+    /// A removal leaves no mark, so a resend can bring its version back.
+    NoRemovalMark,
+    /// A lease is collected whatever the clocks of its chunks' OSDs say.
+    OneClock,
+    /// A collector waits for the data pool without a limit.
+    EndlessWait,
 }

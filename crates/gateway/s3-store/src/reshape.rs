@@ -9,6 +9,7 @@ use crate::io::{call, concat, unless_absent};
 use crate::notify::is_event;
 use crate::planted::Bug;
 use crate::records::Bucket;
+use crate::removals;
 use crate::store::Store;
 use bytes::Bytes;
 use cls::s3::{Counters, Detail, Import, Layout, Read, Reply, Require, Reshape, Scan, Split, decode, table};
@@ -50,6 +51,11 @@ fn unless_overtaken<T>(result: Result<T, Errno>) -> Result<bool> {
     }
 }
 
+fn reshape_op(layout: Layout, require: Require) -> Op {
+    let layout = Layout { generation: layout.generation + 1, ..layout };
+    call(Op::write(), "reshape", &Reshape { layout, require })
+}
+
 impl Store {
     /// Replaces the layout that this one was made from.
     pub(crate) async fn reshape(
@@ -59,9 +65,7 @@ impl Store {
         layout: Layout,
         require: Require,
     ) -> Result<bool> {
-        let layout = Layout { generation: layout.generation + 1, ..layout };
-        let op = call(Op::write(), "reshape", &Reshape { layout, require });
-        unless_overtaken(self.submit_to_shard(bucket, shard, op).await)
+        unless_overtaken(self.submit_to_shard(bucket, shard, reshape_op(layout, require)).await)
     }
 
     pub(crate) fn is_oversized(&self, counters: &Counters) -> bool {
@@ -89,7 +93,9 @@ impl Store {
 
     /// False if it is no use to try again soon.
     async fn split(&self, bucket: &Bucket, shard: u64, written: &Bytes) -> Result<bool> {
-        let Some(Header { layout, counters }) = self.header(bucket, shard).await? else { return Ok(true) };
+        let Some(Header { layout, counters, .. }) = self.header(bucket, shard).await? else {
+            return Ok(true);
+        };
         if !is_settled(&layout) {
             return self.await_progress(bucket, shard, &layout).await.map(|()| true);
         } else if layout.seal.is_some() || self.io.is_full(self.pool) {
@@ -277,13 +283,14 @@ impl Store {
         let before = concat(&[rest, &[last.saturating_sub(1)], b"\xff"]);
         loop {
             let (shard, _) = self.read(bucket, before.clone(), Vec::new()).await?;
-            let Some(Header { layout, .. }) = self.header(bucket, shard).await? else { continue };
+            let Some(Header { layout, version, .. }) = self.header(bucket, shard).await? else { continue };
             if !is_settled(&layout) {
                 self.settle(bucket, shard).await?;
             } else if layout.next == retired {
                 let absorbed = Some((range.low.clone(), retired));
                 let wider = Layout { high: range.high.clone(), next: range.next, absorbed, ..layout };
-                self.reshape(bucket, shard, wider, Require::Nothing).await?;
+                let op = removals::mark_all(reshape_op(wider, Require::Nothing), version);
+                unless_overtaken(self.submit_to_shard(bucket, shard, op).await)?;
             } else if layout.high >= range.low {
                 return Ok(());
             }

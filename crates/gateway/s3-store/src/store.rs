@@ -35,16 +35,19 @@ pub struct Tuning {
     pub grace: u64,
     /// A download may stand still for so long, as under radosgw's `rgw_gc_obj_min_wait`.
     pub pin: u64,
-    /// A request that makes a shard counts for so long. The OSDs' clocks may differ by as much.
+    /// A request that makes a shard counts for so long. The OSDs' clocks may differ by as much. A collector
+    /// waits for a chunk for so long.
     pub fence: u64,
     /// Between two sweeps.
     pub sweep: u64,
     /// Between two passes of the lifecycle rules.
     pub lifecycle: u64,
-    /// A topic's queue is full with so many messages.
-    pub queue_messages: u64,
+    /// A segment of a topic's queue is full with so many messages. That is half of a large omap.
+    pub segment_messages: u64,
     /// Or with so many bytes.
-    pub queue_bytes: u64,
+    pub segment_bytes: u64,
+    /// The most segments of a queue, from storage level 6 on.
+    pub queue_segments: u32,
     /// Without the feature `planted` it has no effect.
     pub bug: Option<Bug>,
 }
@@ -63,8 +66,9 @@ impl Default for Tuning {
             fence: 30,
             sweep: 300,
             lifecycle: 3600,
-            queue_messages: 100_000,
-            queue_bytes: 32 << 20,
+            segment_messages: 100_000,
+            segment_bytes: 32 << 20,
+            queue_segments: 100,
             bug: None,
         }
     }
@@ -114,6 +118,8 @@ pub struct State {
     pub(crate) clock_reading: Cell<Option<ClockReading>>,
     /// Shards by bucket and a name at which they have begun. Only hints.
     pub(crate) routes: RefCell<BTreeMap<(u64, Bytes), u64>>,
+    /// By bucket and shard, the newest RADOS version that an answer has shown. See [`crate::removals`].
+    pub(crate) shard_versions: RefCell<BTreeMap<(u64, u64), u64>>,
     /// Buckets and shards that this gateway is splitting.
     pub(crate) splitting: RefCell<BTreeSet<(u64, u64)>>,
     /// The first and last name with our garbage, by the second when it is due, bucket and shard.
@@ -152,6 +158,7 @@ impl Store {
             notifier: Notifier::default(),
             clock_reading: Cell::default(),
             routes,
+            shard_versions: RefCell::default(),
             splitting,
             garbage,
             reserved: RefCell::default(),

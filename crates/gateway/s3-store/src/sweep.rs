@@ -98,8 +98,8 @@ impl Store {
     }
 
     async fn sweep_index(&self, bucket: &Bucket, age: u64) -> Result<()> {
-        self.collect(bucket, Bytes::new(), None, age).await?;
-        for (shard, Header { layout, counters }) in self.chain(bucket).await? {
+        let collected = self.collect(bucket, Bytes::new(), None, age).await;
+        for (shard, Header { layout, counters, .. }) in self.chain(bucket).await? {
             if !is_settled(&layout) {
                 self.await_progress(bucket, shard, &layout).await?;
             } else if counters.rows == 0 {
@@ -107,7 +107,7 @@ impl Store {
             }
         }
 
-        Ok(())
+        collected
     }
 
     pub(crate) fn bury_soon(&self, tombstone: Tombstone) {

@@ -4,9 +4,10 @@ use crate::error::{Error, Result};
 use crate::io::call;
 use crate::planted::Bug;
 use crate::records::Bucket;
+use crate::removals;
 use crate::store::Store;
 use bytes::Bytes;
-use cls::s3::{Change, Commit, Committed, Detail, Expect, Row, Scan, decode, key};
+use cls::s3::{Change, Commit, Committed, Detail, Expect, Read, Row, Scan, decode, key};
 use messages::OsdFlags;
 use rados_core::Op;
 use types::Errno;
@@ -16,16 +17,26 @@ pub(crate) struct Probe(pub Bytes, pub u32, pub Detail);
 
 pub(crate) type Rows = Vec<(Bytes, Row)>;
 
+/// A commit's bound for the removal marks of one shard.
+#[derive(Clone, Copy)]
+struct Bound {
+    shard: u64,
+    version: u64,
+}
+
 pub(crate) struct Transaction<'a> {
     store: &'a Store,
     bucket: &'a Bucket,
     pub commit: Commit,
+    /// That of its last read.
+    read_bound: Option<Bound>,
 }
 
 impl<'a> Transaction<'a> {
     pub fn new(store: &'a Store, bucket: &'a Bucket, name: &str) -> Transaction<'a> {
         let name = Bytes::copy_from_slice(name.as_bytes());
-        Transaction { store, bucket, commit: Commit { name, stamp: store.io.draw(), ..Commit::default() } }
+        let commit = Commit { name, stamp: store.io.draw(), ..Commit::default() };
+        Transaction { store, bucket, commit, read_bound: None }
     }
 
     pub fn key(&self, table: u8, suffix: &[u64]) -> Bytes {
@@ -42,8 +53,13 @@ impl<'a> Transaction<'a> {
             ..Scan::default()
         };
 
-        let scans = probes.iter().map(scan).collect();
-        let (_, reply) = self.store.read(self.bucket, self.commit.name.clone(), scans).await?;
+        let name = &self.commit.name;
+        let read = Read { position: name.clone(), scans: probes.iter().map(scan).collect() };
+        let (shard, reply, answer) =
+            self.store.read_with(self.bucket, read, |op| removals::read_marks(op, name)).await?;
+        let version = removals::bound(answer.user_version, &answer.output(1))?;
+        self.read_bound = Some(Bound { shard, version });
+
         let mut all = Vec::new();
         for (Probe(prefix, max, _), found) in probes.into_iter().zip(reply.found) {
             let rows: Rows = found.rows.into_iter().filter_map(|(key, row)| Some((key, row?))).collect();
@@ -70,14 +86,36 @@ impl<'a> Transaction<'a> {
     }
 
     /// Sends the changes to the name's shard, as one call of the OSD's class `s3`. Returns false, and changes
-    /// nothing, if a row that was read or expected has changed.
+    /// nothing, if a row that was read or expected has changed, or if a removal mark is in the way.
     pub async fn commit(self) -> Result<bool> {
-        let Transaction { store, bucket, commit } = self;
+        let Transaction { store, bucket, commit, read_bound } = self;
 
         // Without RETURNVEC, an OSD returns no output of a write.
         let op = call(Op::write().with_flags(OsdFlags::RETURNVEC), "commit", &commit);
         let resends = store.io.resend_count();
-        let (shard, reply) = match store.on_shard(bucket, &commit.name, op).await {
+
+        let needs_guard = removals::needs_guard(&commit) && !store.has(Bug::NoRemovalMark);
+        let mut sent: Option<Bound> = None;
+        let mut op_for = |shard: u64| {
+            if !needs_guard {
+                return Ok(op.clone());
+            }
+
+            // A commit that may have run keeps its bound, and no other shard can judge it by that.
+            let may_have_run = store.io.resend_count() != resends;
+            let version = match (sent, read_bound) {
+                (Some(sent), _) if may_have_run && sent.shard == shard => sent.version,
+                (Some(_), _) if may_have_run => return Err(Errno::ECANCELED.into()),
+                (_, Some(read)) if read.shard == shard => {
+                    read.version.max(store.known_version(bucket, shard))
+                }
+                _ => store.known_version(bucket, shard),
+            };
+            sent = Some(Bound { shard, version });
+            Ok(removals::guard(op.clone(), &commit, version))
+        };
+
+        let (shard, reply) = match store.on_shard(bucket, &commit.name, &mut op_for).await {
             Ok(done) => done,
             Err(Error::Rados(Errno::ECANCELED))
                 if store.io.resend_count() != resends && !store.has(Bug::TrustsRefusal) =>

@@ -41,11 +41,18 @@ impl Store {
         }
 
         let upload = Upload { initiated: self.now(), id: self.io.draw(), initiator, attributes };
-        let mut transaction = Transaction::new(self, bucket, name);
-        let key = transaction.key(UPLOADS, &suffix(upload.upload_id())?);
-        transaction.push(Change::Put(key, Row { value: encode(&upload), ..Row::default() }));
-        transaction.commit.adds = true;
-        transaction.commit().await.map(|_| upload)
+        loop {
+            let mut transaction = Transaction::new(self, bucket, name);
+            let key = transaction.key(UPLOADS, &suffix(upload.upload_id())?);
+
+            // The row is new. Reading it gives the commit the guards that refuse its resend.
+            transaction.get(key.clone(), Detail::Values).await?;
+            transaction.push(Change::Put(key, Row { value: encode(&upload), ..Row::default() }));
+            transaction.commit.adds = true;
+            if transaction.commit().await? {
+                return Ok(upload);
+            }
+        }
     }
 
     /// An upload, at most `max` of its parts behind a number, and whether it has more.

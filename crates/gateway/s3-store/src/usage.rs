@@ -103,8 +103,17 @@ impl Store {
     /// Removes a line.
     pub async fn trim_usage(&self, record: &UsageRecord) -> Result<()> {
         let log = nameless(USAGE_LOG);
-        let mut transaction = Transaction::new(self, &log, &record.name());
-        transaction.push(Change::Remove(transaction.key(TABLE, &[])));
-        transaction.commit().await.map(drop)
+        loop {
+            let mut transaction = Transaction::new(self, &log, &record.name());
+            let key = transaction.key(TABLE, &[]);
+            if transaction.get(key.clone(), Detail::Values).await?.is_none() {
+                return Ok(());
+            }
+
+            transaction.push(Change::Remove(key));
+            if transaction.commit().await? {
+                return Ok(());
+            }
+        }
     }
 }

@@ -137,11 +137,12 @@ impl denc::Decode for Grant {
 }
 
 impl Blob {
-    pub(crate) fn chunks(&self) -> u64 {
+    pub fn chunks(&self) -> u64 {
         self.length.div_ceil(self.chunk.max(1))
     }
 
-    pub(crate) fn object(&self, chunk: u64) -> rados_core::Object {
+    /// The RADOS object of a chunk.
+    pub fn object(&self, chunk: u64) -> rados_core::Object {
         rados_core::Object::new(
             PoolId(self.pool),
             format!("blob.{:016x}{:016x}.{chunk}", self.id.0, self.id.1),

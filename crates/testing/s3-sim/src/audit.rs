@@ -1,6 +1,6 @@
 //! The end of a run: what is there must fit the histories, and after its deletion nothing may be left.
 
-use crate::history::{Event, Operation, Outcome, is_linearizable};
+use crate::history::{Operation, Outcome, is_linearizable};
 use crate::notifications;
 use crate::workload::{BRIEF, BUCKETS, Client, LOCK_DAYS, NAMES, token};
 use crate::world::{DATA_POOL, INDEX_POOL};
@@ -10,22 +10,6 @@ use s3_store::{DAY_MS, Deletion, Error, Query, Version};
 async fn versions(client: &Client, bucket: &Bucket) -> Result<Vec<(String, Version)>, Error> {
     let all = client.store.list_versions(bucket, Query { max: 10_000, ..Query::default() }).await?;
     Ok(all.entries.into_iter().filter_map(|entry| Some((entry.name, entry.item?))).collect())
-}
-
-/// Enters a write once more for each time that its resend has followed a removal.
-fn repeat_revived(client: &Client, name: &str, history: &mut Vec<Event>) {
-    for change in client.world.changes.borrow().revived.iter().filter(|change| change.name == name) {
-        let revived = change.added.as_ref().map(token);
-        let is_its_write = |event: &&Event| match event.operation {
-            Operation::Put(new, _) | Operation::Delete(new, _) => Some(new.token) == revived,
-            _ => false,
-        };
-
-        if let Some(write) = history.iter().find(is_its_write).cloned() {
-            history.push(write);
-            client.records.count("writes that a resend has revived");
-        }
-    }
 }
 
 async fn compare(client: &Client, of: &'static str) -> Result<(), Error> {
@@ -45,8 +29,7 @@ async fn compare(client: &Client, of: &'static str) -> Result<(), Error> {
     for name in NAMES {
         let tokens = all.iter().filter(|(of, _)| of == name).map(|(_, version)| token(version)).collect();
         client.observe((of, name), Operation::Versions, began, Outcome::Tokens(tokens));
-        let mut history = client.records.histories.borrow()[&(of, name)].clone();
-        repeat_revived(client, name, &mut history);
+        let history = client.records.histories.borrow()[&(of, name)].clone();
         assert!(is_linearizable(&history), "the history of {of}/{name:?} is not linearizable: {history:#?}");
     }
 
@@ -104,9 +87,6 @@ async fn settle(client: &Client) -> Result<(), Error> {
 /// No gateway runs any more, and no request is under way.
 pub async fn audit(client: &Client) -> Result<(), Error> {
     settle(client).await?;
-    if client.may_leave_orphans() {
-        client.store.check(true, &|_| {}).await?;
-    }
 
     let report = client.store.check(false, &|_| {}).await?;
     assert!(

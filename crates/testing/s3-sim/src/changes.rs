@@ -5,12 +5,10 @@ use cls::s3::table::{CURRENT, VERSIONS};
 use cls::s3::{Change, Commit, decode};
 use rados_core::Ask;
 use s3_store::Version;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The data of a call begins with its class and method.
 const COMMIT: &[u8] = b"s3commit";
-/// So much of a shard's name is that of its bucket.
-const BUCKET_PREFIX: usize = "index.".len() + 16;
 
 #[derive(Clone, Debug)]
 pub struct ObjectChange {
@@ -47,28 +45,14 @@ impl ObjectChange {
 #[derive(Default)]
 pub struct ChangeLog {
     pub by_stamp: BTreeMap<u64, ObjectChange>,
-    /// By bucket and name, the stamps of the commits since the last one that only removed a version.
-    since_removal: BTreeMap<(Bytes, Bytes), BTreeSet<u64>>,
-    /// Changes that a resend has made again after such a removal. Nothing was left of their first run, so no
-    /// guard could refuse them. No other change may happen twice.
-    pub revived: Vec<ObjectChange>,
 }
 
 impl ChangeLog {
     /// Notes a request that has succeeded.
     pub fn record(&mut self, request: &Ask) {
         let Some((stamp, change)) = ObjectChange::of(request) else { return };
-        let bucket = request.object.name.slice(..BUCKET_PREFIX);
-        let stamps = self.since_removal.entry((bucket, change.name.clone())).or_default();
-
-        if change.added.is_none() {
-            stamps.clear();
-        } else {
-            assert!(stamps.insert(stamp), "a change is committed twice: {change:?}");
-            if self.by_stamp.contains_key(&stamp) {
-                self.revived.push(change.clone());
-            }
+        if let Some(first) = self.by_stamp.insert(stamp, change) {
+            panic!("a change is committed twice: {first:?}");
         }
-        self.by_stamp.insert(stamp, change);
     }
 }

@@ -2,15 +2,16 @@
 //!
 //! What was committed is taken from the OSD, so it includes the changes whose gateways died before they knew.
 
-use crate::world::{MS, World};
+use crate::changes::ObjectChange;
+use crate::world::{MS, SECOND, World};
 use s3_store::notify::{Message, Notification, Outcome, Topic, WebhookRule, Webhooks};
 use s3_store::{Error, Io, LocalFuture, Store};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-const TOPICS: [&str; 2] = ["all", "filtered"];
+pub const TOPICS: [&str; 2] = ["all", "filtered"];
 /// The second topic gets only names that begin with it.
 const PREFIX: &str = "a/";
 
@@ -43,6 +44,11 @@ impl Webhooks for Receiver {
         messages: &'a [Message],
     ) -> LocalFuture<'a, Vec<Outcome>> {
         Box::pin(async move {
+            if self.world.lasting.get().dead_webhook == Some(&topic.name) {
+                self.io.pause(Duration::from_nanos(self.world.below(10 * SECOND))).await;
+                return vec![Err("the webhook is dead".into()); messages.len()];
+            }
+
             self.io.pause(Duration::from_nanos(self.world.below(20 * MS))).await;
             messages.iter().map(|message| self.answer(topic, message)).collect()
         })
@@ -78,11 +84,25 @@ pub async fn audit(world: &World, store: &Store, received: &Received) -> Result<
     Ok(())
 }
 
-fn compare(world: &World, topic: &str, received: &[(String, Message)]) {
-    let mut expected = world.changes.borrow().by_stamp.clone();
-    expected.retain(|_, change| topic == TOPICS[0] || change.name.starts_with(PREFIX.as_bytes()));
+/// The committed changes that a topic selects, by their stamps.
+fn selected_changes(world: &World, topic: &str) -> BTreeMap<u64, ObjectChange> {
+    let mut changes = world.changes.borrow().by_stamp.clone();
+    changes.retain(|_, change| topic == TOPICS[0] || change.name.starts_with(PREFIX.as_bytes()));
+    changes
+}
 
-    let mut notified = BTreeSet::new();
+/// A committed change of which a topic's webhook has not heard.
+pub fn missing_change(world: &World, topic: &str, received: &[(String, Message)]) -> Option<ObjectChange> {
+    let of_topic = received.iter().filter(|(name, _)| name == topic);
+    let notified: BTreeSet<u64> = of_topic.map(|(_, message)| message.event.id).collect();
+    selected_changes(world, topic)
+        .into_iter()
+        .find(|(stamp, _)| !notified.contains(stamp))
+        .map(|(_, change)| change)
+}
+
+fn compare(world: &World, topic: &str, received: &[(String, Message)]) {
+    let expected = selected_changes(world, topic);
     for (_, Message { event, event_type, .. }) in received.iter().filter(|(name, _)| name == topic) {
         let Some(change) = expected.get(&event.id) else {
             panic!("a change that was not committed is notified: {event:?}");
@@ -99,10 +119,9 @@ fn compare(world: &World, topic: &str, received: &[(String, Message)]) {
         if let Some(version) = &change.added {
             assert_eq!((&version.etag, version.size), (&event.etag, event.size));
         }
-        notified.insert(event.id);
     }
 
-    for (stamp, change) in expected {
-        assert!(notified.contains(&stamp), "a committed change is not notified: {change:?}");
+    if let Some(change) = missing_change(world, topic, received) {
+        panic!("a committed change is not notified: {change:?}");
     }
 }

@@ -2,9 +2,9 @@
 
 use crate::audit::audit;
 use crate::faults::{Faults, OUTAGE_MAX, draw_skew};
-use crate::notifications;
 use crate::workload::{BUCKETS, Client, Records, USER};
 use crate::world::{DELAY_MAX, Handle, INDEX_POOL, MS, Process, SECOND, World};
+use crate::{notifications, progress};
 use s3_store::records::User;
 use s3_store::registry::{Update, key};
 use s3_store::{Bug, Error, Store, Tuning};
@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The bugs that `--inject` plants.
-pub const PLANTED: [(&str, Bug); 16] = [
+pub const PLANTED: [(&str, Bug); 19] = [
     ("unguarded", Bug::Unguarded),
     ("split-drops-versions", Bug::SplitDropsVersions),
     ("listing-stops", Bug::ListingStops),
@@ -32,6 +32,9 @@ pub const PLANTED: [(&str, Bug); 16] = [
     ("trusts-refusal", Bug::TrustsRefusal),
     ("no-receipt", Bug::NoReceipt),
     ("revived-lease", Bug::RevivedLease),
+    ("no-removal-mark", Bug::NoRemovalMark),
+    ("one-clock", Bug::OneClock),
+    ("endless-wait", Bug::EndlessWait),
 ];
 const GATEWAYS: usize = 3;
 const CLIENTS_EACH: u32 = 3;
@@ -121,23 +124,40 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
     }
     world.faults.set(Faults::draw(world));
     world.has_faults.set(true);
-    let mut gateways = [(); GATEWAYS].map(|()| start(&auditor));
+    let mut gateways = Vec::from_iter((0..GATEWAYS).map(|_| start(&auditor)));
+    let mut coming = world.faults.get().lasting;
+    let lasting_from = world.below(OPERATIONS);
 
     // Faults come by the count of operations, so that stalls do not fill a run with them.
     let mut next_fault = OPERATIONS;
     while gateways.iter().any(|(_, working)| working.get() > 0) {
         let is_slow = records.operations_left.get() == 0;
         store.io.pause(Duration::from_nanos(world.below(if is_slow { SECOND } else { 50 * MS }))).await;
+        if records.operations_left.get() <= lasting_from
+            && let Some(lasting) = coming.take()
+        {
+            world.lasting.set(lasting);
+            for (process, _) in gateways.drain(..lasting.dead_gateways) {
+                world.kill(&process);
+            }
+            records.count("lasting faults");
+        }
         if records.operations_left.get() >= next_fault || next_fault == 0 {
             continue;
         }
 
         next_fault = records.operations_left.get().saturating_sub(world.below(40));
-        inject_fault(&auditor, &mut gateways[world.below(GATEWAYS as u64) as usize]);
+        let victim = world.below(gateways.len() as u64) as usize;
+        inject_fault(&auditor, &mut gateways[victim]);
+    }
+
+    world.has_faults.set(false);
+    if world.faults.get().lasting.is_some() {
+        progress::demand(&auditor).await;
     }
 
     gateways.iter().for_each(|(process, _)| world.kill(process));
-    world.has_faults.set(false);
+    world.end_lasting_faults();
     while world.in_flight.get() > 0 {
         store.io.pause(Duration::from_secs(1)).await;
     }
@@ -149,6 +169,7 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
 /// Runs a seed.
 pub fn run(seed: u64, bug: Option<Bug>) -> Report {
     let world = World::new(seed);
+    world.storage_level.set(6);
     let records = Rc::new(Records::default());
 
     // Large enough for payloads in a shard's data, or small enough for leases that must grow.
@@ -165,6 +186,8 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
         pin: 90,
         fence: 4,
         sweep: 15,
+        segment_messages: 20 + world.below(40),
+        queue_segments: 40,
         bug,
         ..Tuning::default()
     };

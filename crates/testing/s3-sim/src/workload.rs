@@ -125,11 +125,6 @@ impl Client {
         self.records.histories.borrow_mut().entry(key).or_default().push(event);
     }
 
-    /// An OSD whose clock is behind by more than `fence` takes a write after its lease was collected.
-    pub fn may_leave_orphans(&self) -> bool {
-        self.world.faults.get().data_skew < -(self.store.tuning.fence as i64)
-    }
-
     fn seconds_since(&self, began: u64) -> u64 {
         (self.world.now() - began).div_ceil(SECOND)
     }
@@ -500,7 +495,7 @@ impl Client {
             80 => {
                 let report = self.store.check(false, &|_| {}).await?;
                 assert!(
-                    report.damage.is_empty() && (report.orphans.is_empty() || self.may_leave_orphans()),
+                    report.damage.is_empty() && report.orphans.is_empty(),
                     "beside writers, the check finds {report:?}"
                 );
                 Ok(())
@@ -513,7 +508,12 @@ impl Client {
         while let Some(left) = self.records.operations_left.get().checked_sub(1) {
             self.records.operations_left.set(left);
             let began = self.world.now();
-            match self.step().await {
+            let Some(result) = self.world.unless_stalled(self.step()).await else {
+                self.records.count("operations that need a stalled object");
+                continue;
+            };
+
+            match result {
                 Ok(()) | Err(Error::NoSuchBucket | Error::BucketExists | Error::BucketNotEmpty) => {
                     self.records.count("operations")
                 }

@@ -1,7 +1,7 @@
 //! [`World`]: tasks, a clock, and an OSD for each pool behind a network that keeps no order.
 
 use crate::changes::ChangeLog;
-use crate::faults::Faults;
+use crate::faults::{Faults, Lasting};
 use bytes::Bytes;
 use messages::osd_op::OpReply;
 use messages::{OpCode, OsdFlags, OsdOp};
@@ -52,6 +52,21 @@ pub(crate) struct Process {
     pub stalled_until: Cell<u64>,
 }
 
+/// A client's operation, which learns when one of its requests has met a stalled object.
+#[derive(Default)]
+struct Caller {
+    is_stalled: Cell<bool>,
+    waker: Cell<Option<Waker>>,
+}
+
+/// A request on its way.
+struct Flight {
+    process: Rc<Process>,
+    caller: Option<Rc<Caller>>,
+    request: Ask,
+    then: Box<dyn FnOnce(Answer)>,
+}
+
 pub struct World {
     now: Cell<u64>,
     /// Clocks have jumped by so much.
@@ -59,6 +74,12 @@ pub struct World {
     pub(crate) rng: RefCell<Rng>,
     pub(crate) has_faults: Cell<bool>,
     pub(crate) faults: Cell<Faults>,
+    /// The lasting faults that have begun.
+    pub(crate) lasting: Cell<Lasting>,
+    /// Requests that wait for the end of those.
+    stalled: RefCell<Vec<Flight>>,
+    /// The operation that is being polled.
+    caller: RefCell<Option<Rc<Caller>>>,
     /// Requests to each pool wait until then.
     pub(crate) inactive_until: [Cell<u64>; 2],
     /// Requests that an OSD has still to run.
@@ -92,6 +113,9 @@ impl World {
             rng: Rng::new(seed).into(),
             has_faults,
             faults: Cell::default(),
+            lasting: Cell::default(),
+            stalled: RefCell::default(),
+            caller: RefCell::default(),
             inactive_until: Default::default(),
             in_flight: Cell::default(),
             replays: Cell::default(),
@@ -172,6 +196,32 @@ impl World {
             drop(self.tasks.take());
         }
         drop(self.agenda.take());
+        drop(self.stalled.take());
+    }
+
+    pub(crate) fn end_lasting_faults(&self) {
+        self.lasting.take();
+        for flight in self.stalled.take() {
+            self.after(self.delay(), None, move || flight.arrive());
+        }
+    }
+
+    /// Runs an operation. `None` if it needs a stalled object: its client then hangs up.
+    pub(crate) async fn unless_stalled<T>(&self, operation: impl Future<Output = T>) -> Option<T> {
+        let caller = Rc::new(Caller::default());
+        let mut operation = std::pin::pin!(operation);
+        std::future::poll_fn(|cx| {
+            if caller.is_stalled.get() {
+                return Poll::Ready(None);
+            }
+            caller.waker.set(Some(cx.waker().clone()));
+
+            self.caller.replace(Some(caller.clone()));
+            let result = operation.as_mut().poll(cx);
+            self.caller.take();
+            result.map(Some)
+        })
+        .await
     }
 
     /// Sets all clocks ahead.
@@ -227,7 +277,7 @@ impl World {
         if outcome.result >= 0 {
             self.changes.borrow_mut().record(request);
         }
-        if pool == DATA_POOL && self.has_faults.get() && skew >= 0 {
+        if pool == DATA_POOL && self.has_faults.get() {
             self.check_not_released(request, outcome.result);
         }
 
@@ -295,54 +345,103 @@ impl World {
     }
 }
 
+impl Process {
+    fn world(&self) -> Rc<World> {
+        self.world.upgrade().expect("only the world runs tasks")
+    }
+}
+
+impl Flight {
+    fn send(self) {
+        let world = self.process.world();
+        world.in_flight.update(|count| count + 1);
+        world.after(world.delay(), None, move || self.arrive());
+    }
+
+    /// It reaches its pool.
+    fn arrive(self) {
+        let world = self.process.world();
+        if world.lasting.get().is_stalled(&self.request.object) {
+            return self.stall();
+        }
+
+        let inactive_until = world.inactive_until[self.request.object.locator.pool.0 as usize - 1].get();
+        if inactive_until > world.now() {
+            let wait = inactive_until - world.now() + world.delay();
+            return world.after(wait, None, move || self.arrive());
+        }
+        world.in_flight.update(|count| count - 1);
+
+        let may_be_lost =
+            world.has_faults.get() && world.faults.get().resends && self.request.flags.has(OsdFlags::WRITE);
+        if may_be_lost && world.below(25) == 0 {
+            return self.lose_session();
+        }
+
+        let Flight { process, request, then, .. } = self;
+        let answer = world.serve(&request);
+        world.after(world.delay(), Some(process), move || then(answer));
+    }
+
+    fn stall(self) {
+        if let Some(caller) = &self.caller {
+            caller.is_stalled.set(true);
+            if let Some(waker) = caller.waker.take() {
+                waker.wake();
+            }
+        }
+
+        let world = self.process.world();
+        world.stalled.borrow_mut().push(self);
+    }
+
+    /// The request or its answer is lost. By the time of the resend, the OSD has forgotten it.
+    fn lose_session(self) {
+        let world = self.process.world();
+        let has_run = world.below(4) > 0 && world.serve(&self.request).result >= 0;
+
+        let longest = if world.below(10) == 0 { DELAY_MAX * SECOND } else { SECOND };
+        world.after(world.below(longest), Some(self.process.clone()), move || {
+            self.process.world().replays.update(|count| count + u64::from(has_run));
+            self.process.resends.update(|count| count + 1);
+            self.send();
+        });
+    }
+}
+
 /// A process as a store's host.
 pub(crate) struct Handle(pub Rc<Process>);
 
 impl Handle {
     fn world(&self) -> Rc<World> {
-        self.0.world.upgrade().expect("only the world runs tasks")
+        self.0.world()
     }
 
-    /// A request reaches its pool.
-    fn arrive(self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
-        let world = self.world();
-        let inactive_until = world.inactive_until[request.object.locator.pool.0 as usize - 1].get();
-        if inactive_until > world.now() {
-            let wait = inactive_until - world.now() + world.delay();
-            return world.after(wait, None, move || self.arrive(request, then));
-        }
-        world.in_flight.update(|count| count - 1);
+    /// Gives `then` the answer, or ETIMEDOUT if that does not come in time.
+    fn with_timeout(&self, timeout: Duration, then: Box<dyn FnOnce(Answer)>) -> Box<dyn FnOnce(Answer)> {
+        let slot = Rc::new(Cell::new(Some(then)));
+        let finish = move |answer: Answer| {
+            if let Some(then) = slot.take() {
+                then(answer);
+            }
+        };
 
-        let may_be_lost =
-            world.has_faults.get() && world.faults.get().resends && request.flags.has(OsdFlags::WRITE);
-        if may_be_lost && world.below(25) == 0 {
-            return self.lose_session(request, then);
-        }
-
-        let answer = world.serve(&request);
-        world.after(world.delay(), Some(self.0), move || then(answer));
-    }
-
-    /// The request or its answer is lost. By the time of the resend, the OSD has forgotten it.
-    fn lose_session(self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
-        let world = self.world();
-        let has_run = world.below(4) > 0 && world.serve(&request).result >= 0;
-
-        let longest = if world.below(10) == 0 { DELAY_MAX * SECOND } else { SECOND };
-        world.after(world.below(longest), Some(self.0.clone()), move || {
-            self.world().replays.update(|count| count + u64::from(has_run));
-            self.0.resends.update(|count| count + 1);
-            self.send(request, then);
+        let give_up = finish.clone();
+        self.world().after(timeout.as_nanos() as u64, Some(self.0.clone()), move || {
+            give_up(Answer { result: Errno::ETIMEDOUT.negated(), ..Answer::default() });
         });
+        Box::new(finish)
     }
 }
 
 impl Io for Handle {
-    fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
-        let process = Handle(self.0.clone());
-        let world = self.world();
-        world.in_flight.update(|count| count + 1);
-        world.after(world.delay(), None, move || process.arrive(request, then));
+    fn send(&self, request: Ask, mut then: Box<dyn FnOnce(Answer)>) {
+        if let Some(timeout) = request.timeout {
+            then = self.with_timeout(timeout, then);
+        }
+
+        let caller = self.world().caller.borrow().clone();
+        Flight { process: self.0.clone(), caller, request, then }.send();
     }
 
     fn resend_count(&self) -> u64 {

@@ -1,17 +1,19 @@
 //! Delivering the queues. Each has a task of its own, so a slow webhook holds up no other.
 //!
 //! A gateway that has queued a message delivers it, unless another has the queue's lease. The holder gives
-//! that up only together with the condition that the queue is empty. A periodic scan finds the queues of dead
-//! holders, and those that commands have filled. The lease only avoids duplicates.
+//! that up only together with the condition that the first segment is empty. A periodic scan finds the queues
+//! of dead holders, those that commands have filled, and what is left in later segments. The lease only
+//! avoids duplicates.
 
 use super::event::Message;
-use super::queue::{QueueHead, QueueState, Queued, no_messages, put_message};
+use super::queue::{FIRST_SEGMENT, QueueHead, QueueState, Queued, no_messages, put_message};
 use super::settings::Topic;
 use super::state::{Webhooks, Worker};
 use crate::error::Result;
 use crate::planted::Bug;
 use crate::store::Store;
 use cls::s3::{Change, Commit};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The messages in flight that the topics of one user share. Each topic may have one.
@@ -40,6 +42,12 @@ enum Step {
     Leased,
     /// The queue is empty.
     Done,
+}
+
+/// Messages of one segment that are due.
+struct Batch {
+    segment: u32,
+    messages: Vec<Queued>,
 }
 
 /// Seconds: 1, 2, 4 and so on.
@@ -126,9 +134,10 @@ impl Store {
     async fn run_worker(&self, owner: &str, name: &str, id: u64) -> Result<()> {
         let holder = self.io.draw();
         let mut failures = 0u32;
+        let mut turn = FIRST_SEGMENT;
         while let Some(topic) = self.reload_topic(owner, name, id).await? {
             self.take_news(id);
-            let step = self.deliver_next(&topic, holder).await?;
+            let step = self.deliver_next(&topic, holder, &mut turn).await?;
             match step {
                 Step::Progress => failures = 0,
                 Step::Wait => self.pause(1).await,
@@ -153,15 +162,18 @@ impl Store {
         IN_FLIGHT.div_ceil(busy_topics.max(1))
     }
 
-    async fn deliver_next(&self, topic: &Topic, holder: u64) -> Result<Step> {
+    /// `turn` is the segment that is tried first for older messages.
+    async fn deliver_next(&self, topic: &Topic, holder: u64, turn: &mut u32) -> Result<Step> {
         let batch_size = self.batch_size(&topic.owner);
-        let mut head = self.read_queue(topic.id, batch_size as u32).await?;
+        let mut head =
+            self.read_segment(topic.id, FIRST_SEGMENT, batch_size as u32).await?.unwrap_or_default();
         let is_holder = head.state.holder == holder;
         if !is_holder && is_leased(&head.state, self.seconds()) {
             return Ok(Step::Leased);
         }
 
-        if head.messages.is_empty() {
+        let backlog = self.survey(topic.id).await?.backlog;
+        if head.messages.is_empty() && backlog.is_empty() {
             head.state.lease_end = 0;
             let release = Commit { expects: vec![no_messages()], ..Commit::default() };
             let is_released = !is_holder || self.update_queue(topic.id, &mut head, release).await?;
@@ -175,22 +187,55 @@ impl Store {
             return Ok(Step::Progress);
         }
 
-        // A new message is due whatever the clock of its gateway said.
-        let now = self.io.time().as_nanos();
-        head.messages.retain(|queued| queued.message.failed_attempts == 0 || queued.due <= now);
-        if head.messages.is_empty() {
-            return Ok(Step::Wait);
-        }
+        let first = std::mem::take(&mut head.messages);
+        let Some(batch) = self.next_batch(topic, first, backlog, *turn).await? else { return Ok(Step::Wait) };
 
-        let failed = self.post_batch(topic, head).await?;
+        let segment = batch.segment;
+        let failed = self.post_batch(topic, head, batch).await?;
+        // A segment whose messages are always refused must block no other.
+        *turn = if failed == 0 { segment } else { segment + 1 };
         Ok(if failed == batch_size { Step::Failure } else { Step::Progress })
     }
 
-    /// Posts the head's messages, and stores what became of each. Gives the number of those to be retried.
-    async fn post_batch(&self, topic: &Topic, mut head: QueueHead) -> Result<usize> {
+    /// The first segment's messages if it has new ones. Otherwise the segments take turns.
+    async fn next_batch(
+        &self,
+        topic: &Topic,
+        mut first: Vec<Queued>,
+        mut segments: BTreeSet<u32>,
+        turn: u32,
+    ) -> Result<Option<Batch>> {
+        let is_new = |queued: &Queued| queued.message.failed_attempts == 0;
+        let turn = if first.iter().any(is_new) { FIRST_SEGMENT } else { turn };
+        segments.insert(FIRST_SEGMENT);
+
+        for &segment in segments.range(turn..).chain(segments.range(..turn)) {
+            let mut messages = if segment == FIRST_SEGMENT {
+                std::mem::take(&mut first)
+            } else {
+                let max = self.batch_size(&topic.owner) as u32;
+                let head = self.read_segment(topic.id, segment, max).await?.unwrap_or_default();
+                if head.messages.is_empty() {
+                    self.note_counters(topic.id, segment, Some(&head.counters));
+                }
+                head.messages
+            };
+
+            // A new message is due whatever the clock of its gateway said.
+            let now = self.io.time().as_nanos();
+            messages.retain(|queued| is_new(queued) || queued.due <= now);
+            if !messages.is_empty() {
+                return Ok(Some(Batch { segment, messages }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Posts a batch, and stores what became of each message. Gives the number of those to be retried.
+    async fn post_batch(&self, topic: &Topic, mut head: QueueHead, batch: Batch) -> Result<usize> {
         let mut commit = Commit::default();
         let mut messages = Vec::new();
-        for Queued { key, message, .. } in std::mem::take(&mut head.messages) {
+        for Queued { key, message, .. } in batch.messages {
             commit.changes.push(Change::Forget(key));
             if has_expired(topic, &message, self.io.time().as_nanos()) {
                 head.state.dropped += 1;
@@ -229,7 +274,11 @@ impl Store {
             }
         }
 
-        // If the lease has gone meanwhile, its new holder sends these messages again.
+        if batch.segment != FIRST_SEGMENT {
+            self.update_segment(topic.id, batch.segment, &std::mem::take(&mut commit)).await?;
+        }
+
+        // If the lease has gone meanwhile, its new holder may send these messages again.
         head.state.lease_end = self.seconds() + LEASE;
         self.update_queue(topic.id, &mut head, commit).await?;
         Ok(retried)

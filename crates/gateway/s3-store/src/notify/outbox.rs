@@ -117,7 +117,7 @@ impl Store {
             let topic = self.topic(&bucket.owner, notification.topic_name()).await?;
             let Some(topic) = topic.filter(|topic| !topic.endpoint.is_empty()) else { continue };
 
-            if !self.queue_has_room(&topic).await? {
+            if self.survey(topic.id).await?.with_room.is_none() {
                 // A tenant's dead webhook must not keep the operator from purging a bucket.
                 if cause == Cause::Operator {
                     continue;

@@ -1,10 +1,9 @@
-//! A topic's queue: one object of the class `s3`, which never splits.
+//! A topic's queue: *segments*, each an object of the class `s3` that never splits.
 //!
-//! Its messages are sorted by the time at which they are due, those that have failed behind all others.
-//! One more row has the [`QueueState`].
+//! A segment's messages are sorted by the time at which they are due, those that have failed behind all
+//! others. One more row of the first segment has the [`QueueState`].
 
 use super::event::{Message, Target};
-use super::settings::Topic;
 use crate::error::{Error, Result};
 use crate::io::{Pending, call, unless_absent, unless_canceled};
 use crate::store::Store;
@@ -18,7 +17,7 @@ use messages::OsdFlags;
 use rados_core::{Object, Op};
 use types::Errno;
 
-const WITH_ROOM_MAX: usize = 10_000;
+pub(super) const FIRST_SEGMENT: u32 = 0;
 /// In the key of a message that has failed. A new one then waits for one rest of the worker at most.
 const RETRY_RANK: u64 = 1 << 63;
 
@@ -37,16 +36,6 @@ cls::s3_records! {
     }
 }
 
-/// What a queue holds.
-#[derive(Clone, Debug, Default)]
-pub struct QueueStats {
-    pub messages: u64,
-    pub bytes: u64,
-    /// Changes that would add to it are refused.
-    pub is_full: bool,
-    pub state: QueueState,
-}
-
 pub(super) struct Queued {
     pub key: Bytes,
     /// Nanoseconds since 1970.
@@ -54,13 +43,13 @@ pub(super) struct Queued {
     pub message: Message,
 }
 
-/// The beginning of a queue, as of one moment.
+/// The beginning of a segment, as of one moment.
 #[derive(Default)]
 pub(super) struct QueueHead {
     pub state: QueueState,
     /// Of the state's row.
     stamp: Option<u64>,
-    counters: Counters,
+    pub counters: Counters,
     pub messages: Vec<Queued>,
 }
 
@@ -71,29 +60,36 @@ pub(super) fn put_message(message: &Message, due: u64) -> Change {
     Change::Put(key(MESSAGES, b"", &[rank, message.event.id, message.number.into()]), row)
 }
 
-/// The condition that a queue has no message.
+/// The condition that a segment has no message.
 pub(super) fn no_messages() -> Expect {
     Expect { prefix: key(MESSAGES, b"", &[]), max: 1, stamps: Some(Vec::new()) }
 }
 
 impl Store {
-    fn submit_to_queue(&self, topic: u64, op: Op) -> Pending {
-        self.submit(Object::new(self.pool, format!("queue.{topic:016x}")), op)
+    fn submit_to_segment(&self, topic: u64, segment: u32, op: Op) -> Pending {
+        let suffix = if segment == FIRST_SEGMENT { String::new() } else { format!(".{segment}") };
+        self.submit(Object::new(self.pool, format!("queue.{topic:016x}{suffix}")), op)
     }
 
+    /// Tries each segment that the queue can have: a late request may have made one behind a gap.
     pub(super) async fn remove_queue(&self, topic: u64) -> Result<()> {
-        unless_absent(self.submit_to_queue(topic, Op::write().remove()).await)?;
+        let remove = |segment| self.submit_to_segment(topic, segment, Op::write().remove());
+        for removal in Vec::from_iter((0..self.tuning.queue_segments).map(remove)) {
+            unless_absent(removal.await)?;
+        }
         Ok(())
     }
 
-    /// A queue that was not made yet is empty.
-    pub(super) async fn read_queue(&self, topic: u64, max: u32) -> Result<QueueHead> {
+    /// `None` if the segment was not made yet.
+    pub(super) async fn read_segment(&self, topic: u64, segment: u32, max: u32) -> Result<Option<QueueHead>> {
         let scan = |table, max| Scan { prefix: key(table, b"", &[]), max, ..Scan::default() };
         let read = Read { position: Bytes::new(), scans: vec![scan(STATE, 1), scan(MESSAGES, max)] };
         let op = call(Op::read(), "read", &read).omap_get_header();
-        let mut head = QueueHead::default();
-        let Some(answer) = unless_absent(self.submit_to_queue(topic, op).await)? else { return Ok(head) };
+        let Some(answer) = unless_absent(self.submit_to_segment(topic, segment, op).await)? else {
+            return Ok(None);
+        };
 
+        let mut head = QueueHead::default();
         if !answer.output(1).is_empty() {
             head.counters = decode(&answer.output(1))?;
         }
@@ -108,11 +104,11 @@ impl Store {
                 head.messages.push(Queued { key, due: row.time, message: decode(&row.value)? });
             }
         }
-        Ok(head)
+        Ok(Some(head))
     }
 
-    /// Commits with the head's state. False if another gateway has stored a state since, if a condition does
-    /// not hold, or if the queue is gone.
+    /// Commits to the first segment, with the head's state. False if another gateway has stored a state
+    /// since, if a condition does not hold, or if the queue is gone.
     pub(super) async fn update_queue(
         &self,
         topic: u64,
@@ -124,10 +120,14 @@ impl Store {
         commit.expects.push(Expect { prefix: key.clone(), max: 1, stamps: Some(Vec::from_iter(head.stamp)) });
         commit.changes.push(Change::Put(key, Row { value: encode(&head.state), ..Row::default() }));
         head.stamp = Some(commit.stamp);
+        self.update_segment(topic, FIRST_SEGMENT, &commit).await
+    }
 
+    /// False if a condition does not hold, or if the queue is gone.
+    pub(super) async fn update_segment(&self, topic: u64, segment: u32, commit: &Commit) -> Result<bool> {
         // Forced, since only deliveries free a queue's space.
-        let op = call(Op::write().with_flags(OsdFlags::FULL_FORCE), "commit", &commit);
-        let result = unless_canceled(self.submit_to_queue(topic, op).await);
+        let op = call(Op::write().with_flags(OsdFlags::FULL_FORCE), "commit", commit);
+        let result = unless_canceled(self.submit_to_segment(topic, segment, op).await);
         Ok(unless_absent(result)? == Some(true))
     }
 
@@ -136,11 +136,13 @@ impl Store {
         let topic = target.topic_id;
         let commit = Commit { changes: vec![put_message(message, message.event.time)], ..Commit::default() };
         let append = call(Op::write().with_flags(OsdFlags::RETURNVEC), "commit", &commit);
+        let segment = self.survey(topic).await?.with_room.unwrap_or(FIRST_SEGMENT);
         loop {
-            if let Some(answer) = unless_absent(self.submit_to_queue(topic, append.clone()).await)? {
+            if let Some(answer) = unless_absent(self.submit_to_segment(topic, segment, append.clone()).await)?
+            {
                 // A repeated answer may lack its output.
-                let committed = decode::<Committed>(&answer.output(0));
-                self.note_room(topic, committed.is_ok_and(|done| !self.is_queue_full(&done.counters)));
+                let committed = decode::<Committed>(&answer.output(0)).ok();
+                self.note_counters(topic, segment, committed.as_ref().map(|done| &done.counters));
                 return Ok(());
             }
 
@@ -153,45 +155,10 @@ impl Store {
             let layout = encode(&Layout { high: END, ..Layout::default() });
             let create =
                 call(Op::write(), "before", &deadline).create(true).set_xattr(LAYOUT.as_bytes(), &layout);
-            match self.submit_to_queue(topic, create).await {
+            match self.submit_to_segment(topic, segment, create).await {
                 Ok(_) | Err(Errno::EEXIST | Errno::ETIMEDOUT) => {}
                 Err(errno) => return Err(errno.into()),
             }
         }
-    }
-
-    fn is_queue_full(&self, counters: &Counters) -> bool {
-        counters.objects >= self.tuning.queue_messages || counters.bytes >= self.tuning.queue_bytes
-    }
-
-    fn note_room(&self, topic: u64, has_room: bool) {
-        let mut with_room = self.notifier.with_room.borrow_mut();
-        if with_room.len() >= WITH_ROOM_MAX {
-            with_room.clear();
-        }
-
-        if has_room {
-            with_room.insert(topic);
-        } else {
-            with_room.remove(&topic);
-        }
-    }
-
-    /// Each message tells its gateway how full the queue is, so only concurrent changes pass the bound.
-    pub(super) async fn queue_has_room(&self, topic: &Topic) -> Result<bool> {
-        let had_room = self.notifier.with_room.borrow().contains(&topic.id);
-        Ok(had_room || !self.queue_stats(topic).await?.is_full)
-    }
-
-    pub async fn queue_stats(&self, topic: &Topic) -> Result<QueueStats> {
-        let QueueHead { state, counters, .. } = self.read_queue(topic.id, 1).await?;
-        let is_full = self.is_queue_full(&counters);
-        Ok(QueueStats { messages: counters.objects, bytes: counters.bytes, is_full, state })
-    }
-
-    /// The messages that are due first: at most `max`, and about a MiB.
-    pub async fn queued_messages(&self, topic: &Topic, max: u32) -> Result<Vec<Message>> {
-        let head = self.read_queue(topic.id, max).await?;
-        Ok(head.messages.into_iter().map(|queued| queued.message).collect())
     }
 }

@@ -27,12 +27,23 @@ pub(super) struct Worker {
     pub has_news: bool,
 }
 
+/// What a gateway has last seen of a queue's segments.
+#[derive(Clone)]
+pub(super) struct Survey {
+    /// The second, by this gateway's clock.
+    pub taken: u64,
+    /// The segment for new messages. `None` if the queue is full.
+    pub with_room: Option<u32>,
+    /// The segments behind the first that have messages.
+    pub backlog: BTreeSet<u32>,
+}
+
 #[derive(Default)]
 pub(crate) struct Notifier {
     /// Only a gateway has them. A command just queues its events.
     pub(super) webhooks: OnceCell<Box<dyn Webhooks>>,
     /// By the topic's id.
     pub(super) workers: RefCell<BTreeMap<u64, Worker>>,
-    /// The topics whose queues had room after this gateway's last message.
-    pub(super) with_room: RefCell<BTreeSet<u64>>,
+    /// By the topic's id.
+    pub(super) surveys: RefCell<BTreeMap<u64, Survey>>,
 }

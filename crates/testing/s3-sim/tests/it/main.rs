@@ -3,6 +3,7 @@
 mod costs;
 mod deleted_projects;
 mod doors;
+mod faulty_gateway;
 mod format;
 mod iam;
 mod inputs;

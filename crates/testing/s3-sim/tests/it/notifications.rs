@@ -7,6 +7,7 @@ use s3_core::notify::SNS_ACTIONS;
 use s3_sim::INDEX_POOL;
 use s3_store::records::{FORMAT, LEVEL_4_FORMAT};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// Each change of alice's `bucket` goes to her topic, whose ARN it gives.
 fn subscribed(attributes: &str) -> (Rig, Webhook, String) {
@@ -188,6 +189,34 @@ fn a_full_queue_refuses_only_the_changes_that_it_would_lose() {
     rig.ok(request("PUT /bucket/more"), "");
     assert_eq!(webhook.events(&rig).len() as u64, QUEUE_MESSAGES + 1);
     assert_eq!(stats(&rig)["LastError"], "");
+}
+
+#[test]
+fn a_dead_webhook_gets_all_events_of_many_segments_once_it_is_back() {
+    let (rig, webhook, _) = subscribed(DEAD);
+    rig.world.storage_level.set(6);
+    put_many(&rig, "", 3 * QUEUE_MESSAGES + 1);
+    assert_eq!(stats(&rig)["Entries"], 3 * QUEUE_MESSAGES + 1);
+    assert_eq!(stats(&rig)["Full"], false);
+
+    create_topic(&rig, "alice", WORKING);
+    rig.wait(80);
+    assert_eq!(BTreeSet::from_iter(webhook.events(&rig)).len() as u64, 3 * QUEUE_MESSAGES + 1);
+    assert_eq!(stats(&rig)["Entries"], 0);
+
+    rig.admin("topic rm", &[("topic", "topic")]);
+    assert!(!rig.world.objects(INDEX_POOL).iter().any(|name| name.starts_with("queue.")));
+}
+
+#[test]
+fn segments_full_of_refused_events_block_no_later_one() {
+    let (rig, webhook, _) = subscribed(WORKING);
+    rig.world.storage_level.set(6);
+    put_many(&rig, "poison", 2 * QUEUE_MESSAGES);
+    rig.ok(request("PUT /bucket/key"), "");
+
+    rig.wait(60);
+    assert_eq!(webhook.events(&rig), ["ObjectCreated:Put key"]);
 }
 
 #[test]

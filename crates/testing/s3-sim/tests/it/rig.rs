@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::task::Poll;
 
 pub const SECRET: &str = "a-secret-of-a-user";
-/// So many fill a topic's queue.
+/// So many fill a segment of a topic's queue, and before storage level 6 the whole queue.
 pub const QUEUE_MESSAGES: u64 = 40;
 
 thread_local! {
@@ -81,8 +81,11 @@ pub struct Rig {
 impl Rig {
     pub fn new() -> Rig {
         let world = World::new(1);
-        let store =
-            world.store(Tuning { chunk_bytes: 100_000, queue_messages: QUEUE_MESSAGES, ..Tuning::default() });
+        let store = world.store(Tuning {
+            chunk_bytes: 100_000,
+            segment_messages: QUEUE_MESSAGES,
+            ..Tuning::default()
+        });
         let master = Rc::new(Vault::new(b"master"));
         let link = json!({"url": "", "user": "", "password": "", "project": ""}).to_string();
         let sealed = master.seal(&*store.io, CLOUD_SECRET, &link);
