@@ -5,9 +5,13 @@
 //! bytes as they are stored, so an encrypted object stays encrypted.
 
 mod large_objects;
+mod pages;
 mod rename;
 mod restore;
 mod save;
+mod saver;
+#[cfg(test)]
+mod tests;
 
 pub use large_objects::MovedContainers;
 

@@ -1,202 +1,245 @@
-//! Saving a bucket. It has no snapshots, so each version is saved as it is when its turn comes.
+//! Saving a bucket. It has no snapshots, and a listing misses an object that moves to a key which it has
+//! passed. So the parts of the index that have changed during a listing are listed again.
+//!
+//! Once a listing ends without a change, the backup is of that moment. If the bucket never rests, the backup
+//! keeps what any listing has found: a key that is deleted during the run may be an object's only saved name.
 
-use super::{
-    BucketSettings, SavedBucket, SavedVersion, TOP, VERSIONS_AT_ONCE, chunks_of_one_object, take_turn,
-};
-use crate::packer::Packer;
+use super::pages::{LateDeletion, Page, PageEntry, PageReader, PageWriter, Position};
+use super::saver::Saver;
+use super::{BucketSettings, SavedBucket, SavedVersion, TOP, VERSIONS_AT_ONCE};
 use crate::{Files, LeftOut, Progress, Repository};
 use anyhow::Context;
-use backup_core::{BlobKind, Id, Node};
+use backup_core::Node;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use rados::Errno;
-use s3_core::{Vault, is_manifest};
+use s3_core::Vault;
 use s3_store::records::{Bucket, User};
-use s3_store::{Blob, Content, Entry, Error, Object, Part, Query, Reader, Store, Version};
-use std::cell::{Cell, RefCell};
-use std::cmp::Reverse;
+use s3_store::{Entry, Query, ShardState, Store, Version};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
-use tokio::sync::Semaphore;
 
 const LISTED_AT_ONCE: usize = 1000;
-/// A page ends behind each version whose random id is a multiple of this. So a new or deleted version changes
-/// one page, and the others are not stored again.
-const PAGE_VERSIONS: u64 = 1024;
-const PAGE_VERSIONS_MAX: usize = 4096;
-/// A page also ends once it names so many blobs, so that large objects cannot make it too large for a pack.
-const PAGE_BLOBS: usize = 65_536;
-/// How often a version is read again if it is replaced while it is read.
-const ATTEMPTS: usize = 5;
+const LISTINGS_MAX: usize = 5;
 
-/// The order of a listing: by key, and then newest first.
-type Position = (String, Reverse<u64>);
-
-fn position(key: &str, version: &Version) -> Position {
-    (key.to_owned(), Reverse(version.sequence))
+/// What a listing has found at one position.
+enum Finding {
+    Listed {
+        key: String,
+        version: Version,
+        earlier: Option<PageEntry>,
+    },
+    /// Only the former listing has it.
+    Removed(SavedVersion),
 }
 
-/// The earlier backup, which is read alongside the listing.
-struct Earlier {
-    pages: std::vec::IntoIter<Node>,
-    /// Those that were read, and that the listing has not passed.
-    versions: BTreeMap<Position, SavedVersion>,
+/// Merges a listing of some positions with the pages that have had these positions so far.
+struct Merge<'a> {
+    saver: &'a Saver<'a>,
+    earlier: PageReader<'a>,
+    writer: &'a mut PageWriter,
+    progress: Option<&'a Progress>,
+    findings: Vec<Finding>,
+    /// The last key that has got a null version.
+    key_with_null: Option<String>,
 }
 
-impl Earlier {
-    /// Takes the version at a position out, and forgets those before it. A page that cannot be read only
-    /// makes this backup take longer.
-    async fn take(&mut self, repository: &Repository, wanted: &Position) -> Option<SavedVersion> {
-        while self.versions.last_key_value().is_none_or(|(last, _)| last < wanted) {
-            let page = repository.entries(&self.pages.next()?).await.unwrap_or_default();
-            let intact = page.into_iter().filter(|node| repository.has_content(node));
-            let versions = intact.filter_map(|node| SavedVersion::of_node(node).ok());
-            self.versions = versions.map(|saved| (position(&saved.key, &saved.version), saved)).collect();
-        }
-        self.versions.remove(wanted)
-    }
-}
-
-struct Saver<'a> {
-    repository: &'a Repository,
-    store: &'a Store,
-    master: &'a Vault,
-    bucket: &'a Rc<Bucket>,
-    packer: Packer<'a>,
-    chunks: Semaphore,
-    bytes_read: Cell<u64>,
-    left_out: RefCell<LeftOut>,
-}
-
-impl Saver<'_> {
-    async fn unsealed(&self, mut version: Version) -> anyhow::Result<Version> {
-        if let Some(encryption) = version.attributes.encryption.as_mut().filter(|e| !e.is_customers) {
-            // The master key may have been replaced since the backup began.
-            if self.master.open_data_key(&encryption.sealed_key).is_none() {
-                self.store.registry.refresh().await?;
-                self.master.follow(self.store).await?;
-            }
-
-            let key = self.master.open_data_key(&encryption.sealed_key);
-            encryption.sealed_key = key.context("the master key does not open its key")?.into();
-        }
-        Ok(version)
+impl<'a> Merge<'a> {
+    fn new(saver: &'a Saver<'a>, earlier: PageReader<'a>, writer: &'a mut PageWriter) -> Merge<'a> {
+        Merge { saver, earlier, writer, progress: None, findings: Vec::new(), key_with_null: None }
     }
 
-    async fn save_parts(&self, key: &str, version: &Version, parts: &[Part]) -> anyhow::Result<Vec<Id>> {
-        let spans = parts.iter().map(|part| (part.blob.clone(), 0..part.blob.length)).collect();
-        let reader = self.store.reader(self.bucket, key, version, spans);
+    /// Saves the versions behind `after`, up to and including `last`.
+    async fn run(mut self, mut after: Option<Position>, last: Option<&Position>) -> anyhow::Result<()> {
+        'listing: loop {
+            let marker =
+                after.as_ref().map_or(("", None), |after| (after.key.as_str(), Some(after.version.0)));
+            let query = Query { marker, max: LISTED_AT_ONCE, ..Query::default() };
+            let listing = self.saver.store.list_versions(self.saver.bucket, query).await?;
 
-        let next =
-            |mut reader: Reader| async move { anyhow::Ok(reader.next().await?.map(|chunk| (chunk, reader))) };
-
-        // A read's error waits for the chunks before it. The backup may go on after that error, and one of
-        // them may be storing a pack with the blobs of other objects.
-        let packer = &self.packer;
-        let put = move |chunk: anyhow::Result<Bytes>| async move { packer.put(BlobKind::Data, chunk?).await };
-        let puts = stream::try_unfold(reader, next).map(put);
-        puts.buffered(chunks_of_one_object(self.repository)).try_collect().await
-    }
-
-    /// Reads the version that has this id now.
-    async fn read(&self, key: &str, listed: &Version) -> anyhow::Result<SavedVersion> {
-        // Its data stays for only some seconds after a deletion, so the wait comes before the look-up.
-        let _turn = take_turn(self.repository, &self.chunks, listed.size).await?;
-        let Object { version, content } = self.store.get(self.bucket, key, Some(listed.version_id())).await?;
-
-        let (parts, length, content) = match content {
-            Content::Inline(bytes) if bytes.is_empty() => (None, 0, Vec::new()),
-            Content::Inline(bytes) => {
-                (None, bytes.len() as u64, vec![self.packer.put(BlobKind::Data, bytes).await?])
-            }
-            Content::Parts(mut parts) => {
-                let content = self.save_parts(key, &version, &parts).await?;
-                for part in &mut parts {
-                    part.blob = Blob { length: part.blob.length, chunk: part.blob.chunk, ..Blob::default() };
-                    part.holder = 0;
+            for Entry { name, item, .. } in listing.entries {
+                let Some(version) = item else { continue };
+                let position = Position::of(&name, &version);
+                if last.is_some_and(|last| position > *last) {
+                    break 'listing;
                 }
 
-                let length = parts.iter().map(|part| part.blob.length).sum();
-                (Some(parts), length, content)
+                let earlier = self.advance_to(Some(&position)).await?;
+                self.add(Finding::Listed { key: name, version, earlier }).await?;
+                after = Some(position);
+            }
+
+            if !listing.is_truncated {
+                break;
+            }
+        }
+
+        if self.earlier.is_of_this_run() {
+            self.advance_to(None).await?;
+        }
+        self.save_findings().await?;
+        self.writer.close(&self.saver.packer).await
+    }
+
+    /// Reads the earlier pages up to a position, or to their end. Gives the version at that position.
+    async fn advance_to(&mut self, position: Option<&Position>) -> anyhow::Result<Option<PageEntry>> {
+        while let Some(entry) = self.earlier.next(position).await? {
+            if position == Some(&Position::of(&entry.saved.key, &entry.saved.version)) {
+                return Ok(Some(entry));
+            }
+
+            // A marker that has come and gone during the run counts in neither case.
+            if self.earlier.is_of_this_run() && entry.deletion != Some(LateDeletion::Marker) {
+                self.add(Finding::Removed(entry.saved)).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    async fn add(&mut self, finding: Finding) -> anyhow::Result<()> {
+        self.findings.push(finding);
+        if self.findings.len() < LISTED_AT_ONCE { Ok(()) } else { self.save_findings().await }
+    }
+
+    /// `None` for a version that was deleted after it was listed, or is left out.
+    async fn save(&self, finding: Finding) -> anyhow::Result<Option<PageEntry>> {
+        let (key, version, earlier) = match finding {
+            Finding::Listed { key, version, earlier } => (key, version, earlier),
+            Finding::Removed(saved) => {
+                return Ok(Some(PageEntry { saved, deletion: Some(LateDeletion::Removed) }));
             }
         };
 
-        self.bytes_read.set(self.bytes_read.get() + length);
-        Ok(SavedVersion {
-            key: key.to_owned(),
-            version: self.unsealed(version).await?,
-            parts,
-            length,
-            content,
-        })
-    }
-
-    /// `None` if the version was deleted after it was listed, or is left out.
-    async fn save(
-        &self,
-        key: &str,
-        listed: &Version,
-        earlier: Option<SavedVersion>,
-    ) -> anyhow::Result<Option<SavedVersion>> {
-        // The bytes of a version never change. Its tags, ACL and lock do, and the listing has those.
-        if let Some(earlier) = earlier.filter(|earlier| earlier.version.position() == listed.position()) {
-            return Ok(Some(SavedVersion { version: self.unsealed(listed.clone()).await?, ..earlier }));
+        let is_late = match &earlier {
+            Some(earlier) => earlier.deletion == Some(LateDeletion::Marker),
+            None => self.earlier.is_of_this_run(),
+        };
+        let saved = self.saver.save(&key, &version, earlier.map(|entry| entry.saved)).await;
+        if let Some(progress) = self.progress {
+            progress.step();
         }
 
-        let mut why = "its data is missing, or it is replaced faster than it can be read".to_owned();
-        for _ in 0..ATTEMPTS {
-            let error = match self.read(key, listed).await {
-                Ok(saved) => return Ok(Some(saved)),
-                Err(error) => error,
-            };
+        let Some(saved) = saved.with_context(|| format!("the object {key:?}"))? else { return Ok(None) };
+        let deletion = if is_late && saved.version.is_marker { Some(LateDeletion::Marker) } else { None };
+        Ok(Some(PageEntry { saved, deletion }))
+    }
 
-            match error.downcast_ref::<Error>() {
-                Some(Error::NoSuchVersion) => return Ok(None),
-                Some(Error::DataGone) => {}
-                Some(damage @ (Error::Damaged(_) | Error::Rados(Errno::EIO | Errno::ETIMEDOUT))) => {
-                    why = damage.to_string();
-                    break;
+    async fn save_findings(&mut self) -> anyhow::Result<()> {
+        let saves = stream::iter(std::mem::take(&mut self.findings)).map(|finding| self.save(finding));
+        let entries: Vec<Option<PageEntry>> = saves.buffered(VERSIONS_AT_ONCE).try_collect().await?;
+
+        for entry in entries.into_iter().flatten() {
+            // A key has one null version, so an overwritten one cannot be kept beside its successor.
+            if entry.saved.version.is_null && entry.deletion != Some(LateDeletion::Marker) {
+                let has_successor = self.key_with_null.as_ref() == Some(&entry.saved.key);
+                if has_successor && entry.deletion == Some(LateDeletion::Removed) {
+                    continue;
                 }
-                _ => return Err(error),
+                self.key_with_null = Some(entry.saved.key.clone());
             }
-        }
-
-        let why = format!("{why}: see `loligo s3 check`");
-        self.left_out.borrow_mut().add_unreadable(&format!("the object {key:?}"), why).map(|()| None)
-    }
-}
-
-/// The pages of the new backup.
-#[derive(Default)]
-struct Pages {
-    stored: Vec<Node>,
-    open: Vec<Node>,
-    open_blobs: usize,
-    versions: usize,
-    large_objects: usize,
-    bytes: u64,
-}
-
-impl Pages {
-    async fn push(&mut self, packer: &Packer<'_>, saved: SavedVersion) -> anyhow::Result<()> {
-        let ends_page = saved.version.id.is_multiple_of(PAGE_VERSIONS);
-        self.versions += 1;
-        self.large_objects += usize::from(is_manifest(&saved.version));
-        self.bytes += saved.length;
-        self.open_blobs += saved.content.len();
-        self.open.push(saved.into_node(self.open.len()));
-
-        let is_full = self.open.len() == PAGE_VERSIONS_MAX || self.open_blobs >= PAGE_BLOBS;
-        if ends_page || is_full { self.close(packer).await } else { Ok(()) }
-    }
-
-    async fn close(&mut self, packer: &Packer<'_>) -> anyhow::Result<()> {
-        if !self.open.is_empty() {
-            self.open_blobs = 0;
-            let tree = packer.put_tree(std::mem::take(&mut self.open)).await?;
-            self.stored.push(Node::dir(&format!("{:08}", self.stored.len()), tree));
+            self.writer.push(&self.saver.packer, entry).await?;
         }
         Ok(())
+    }
+}
+
+/// The ranges of keys in which the index has changed, in order.
+fn changed_keys(before: &[ShardState], after: &[ShardState]) -> Vec<Range<Bytes>> {
+    let before: BTreeMap<u64, &ShardState> = before.iter().map(|shard| (shard.id, shard)).collect();
+    let changed = after.iter().filter(|shard| before.get(&shard.id) != Some(shard));
+    changed.map(|shard| shard.names.clone()).collect()
+}
+
+/// Whether a key from that of `first` to that of `last` has changed. `None` is the bucket's beginning or end.
+fn has_changed(changed: &[Range<Bytes>], first: Option<&Position>, last: Option<&Position>) -> bool {
+    let first_key = first.map_or("", |first| &first.key);
+    let next = changed.partition_point(|keys| keys.end <= first_key.as_bytes());
+    changed.get(next).is_some_and(|keys| last.is_none_or(|last| keys.start <= last.key.as_bytes()))
+}
+
+/// Replaces the pages that may have changed. A page stands for the positions behind its predecessor's last.
+async fn list_again(
+    saver: &Saver<'_>,
+    pages: Vec<Page>,
+    changed: &[Range<Bytes>],
+) -> anyhow::Result<Vec<Page>> {
+    let mut writer = PageWriter::default();
+    let mut stale = Vec::new();
+    let mut last_kept = None;
+    let mut previous = None;
+
+    for page in pages {
+        let last = page.last.clone();
+        if has_changed(changed, previous.as_ref(), Some(&last)) {
+            stale.push(page);
+        } else {
+            if !stale.is_empty() {
+                let earlier = PageReader::of_this_run(saver.repository, std::mem::take(&mut stale));
+                Merge::new(saver, earlier, &mut writer).run(last_kept, previous.as_ref()).await?;
+            }
+            writer.pages.push(page);
+            last_kept = Some(last.clone());
+        }
+        previous = Some(last);
+    }
+
+    if !stale.is_empty() || has_changed(changed, previous.as_ref(), None) {
+        let earlier = PageReader::of_this_run(saver.repository, stale);
+        Merge::new(saver, earlier, &mut writer).run(last_kept, None).await?;
+    }
+    Ok(writer.pages)
+}
+
+/// Takes the versions of one kind out of the pages.
+async fn without(saver: &Saver<'_>, pages: Vec<Page>, kind: LateDeletion) -> anyhow::Result<Vec<Page>> {
+    let mut writer = PageWriter::default();
+    for page in pages {
+        if !page.summary.deletions.values().any(|deletion| *deletion == kind) {
+            writer.pages.push(page);
+            continue;
+        }
+
+        let mut reader = PageReader::of_this_run(saver.repository, vec![page]);
+        while let Some(entry) = reader.next(None).await? {
+            if entry.deletion != Some(kind) {
+                writer.push(&saver.packer, entry).await?;
+            }
+        }
+        writer.close(&saver.packer).await?;
+    }
+    Ok(writer.pages)
+}
+
+async fn save_versions(saver: &mut Saver<'_>, earlier_pages: Vec<Node>) -> anyhow::Result<Vec<Page>> {
+    let Saver { repository, store, bucket, .. } = *saver;
+    let expected = store.usage(bucket).await?.objects;
+    let progress = Progress::new(format!("saving {}", bucket.name), expected as usize);
+
+    let mut before = store.shard_states(bucket).await?;
+    let mut writer = PageWriter::default();
+    let merge = Merge::new(saver, PageReader::of_earlier_backup(repository, earlier_pages), &mut writer);
+    Merge { progress: Some(&progress), ..merge }.run(None, None).await?;
+
+    let mut pages = writer.pages;
+    let mut listings = 1;
+    loop {
+        let after = store.shard_states(bucket).await?;
+        let changed = changed_keys(&before, &after);
+        if changed.is_empty() && listings == 1 {
+            return Ok(pages);
+        }
+
+        saver.flush().await?;
+        if changed.is_empty() {
+            return without(saver, pages, LateDeletion::Removed).await;
+        }
+        if listings == LISTINGS_MAX {
+            return without(saver, pages, LateDeletion::Marker).await;
+        }
+
+        pages = list_again(saver, pages, &changed).await?;
+        before = after;
+        listings += 1;
     }
 }
 
@@ -214,55 +257,13 @@ impl Repository {
             Some(earlier) => self.entries(&earlier.top).await.unwrap_or_default(),
             None => Vec::new(),
         };
-        let mut earlier = Earlier { pages: earlier_pages.into_iter(), versions: BTreeMap::new() };
 
-        let chunks = Semaphore::new(self.connections());
-        let saver = Saver {
-            repository: self,
-            store,
-            master,
-            bucket,
-            packer: Packer::new(self),
-            chunks,
-            bytes_read: Cell::new(0),
-            left_out: RefCell::default(),
-        };
-        let expected = store.usage(bucket).await?.objects;
-        let progress = Progress::new(format!("saving {}", bucket.name), expected as usize);
-
-        let mut pages = Pages::default();
-        let mut marker = (String::new(), None);
-        loop {
-            let query = Query { marker: (&marker.0, marker.1), max: LISTED_AT_ONCE, ..Query::default() };
-            let listing = store.list_versions(bucket, query).await?;
-
-            let mut listed = Vec::new();
-            for Entry { name, item, .. } in listing.entries {
-                let Some(version) = item else { continue };
-                let earlier = earlier.take(self, &position(&name, &version)).await;
-                marker = (name.clone(), Some(version.position()));
-                listed.push((name, version, earlier));
-            }
-
-            let save = async |(key, version, earlier): (String, Version, Option<SavedVersion>)| {
-                let saved = saver.save(&key, &version, earlier).await;
-                progress.step();
-                saved.with_context(|| format!("the object {key:?}"))
-            };
-            let saved: Vec<_> =
-                stream::iter(listed).map(save).buffered(VERSIONS_AT_ONCE).try_collect().await?;
-            for version in saved.into_iter().flatten() {
-                pages.push(&saver.packer, version).await?;
-            }
-
-            if !listing.is_truncated {
-                break;
-            }
-        }
-
-        pages.close(&saver.packer).await?;
-        let tree = saver.packer.put_tree(pages.stored).await?;
-        saver.packer.finish().await?;
+        let mut saver = Saver::new(self, store, master, bucket);
+        let pages = save_versions(&mut saver, earlier_pages).await?;
+        let folders =
+            pages.iter().enumerate().map(|(index, page)| Node::dir(&format!("{index:08}"), page.tree));
+        let tree = saver.packer.put_tree(folders.collect()).await?;
+        saver.flush().await?;
 
         let bucket = Bucket::clone(&*store.reload(bucket).await?);
         let owner = User::clone(&*store.user(&bucket.owner).await?);
@@ -272,38 +273,15 @@ impl Repository {
         let settings = BucketSettings {
             bucket,
             owner,
-            versions: pages.versions,
-            large_objects: Some(pages.large_objects),
+            versions: pages.iter().map(|page| page.summary.versions).sum(),
+            large_objects: Some(pages.iter().map(|page| page.summary.large_objects).sum()),
             left_out: left_out.clone(),
         };
 
+        let size = pages.iter().map(|page| page.summary.bytes).sum();
         let mut files = Files::default();
         files.manifest.settings = serde_json::to_value(settings)?;
-        files.nodes.insert(TOP.to_owned(), Node { size: pages.bytes, ..Node::dir(TOP, tree) });
+        files.nodes.insert(TOP.to_owned(), Node { size, ..Node::dir(TOP, tree) });
         Ok((files, saver.bytes_read.get(), left_out))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tests::Site;
-
-    #[tokio::test]
-    async fn large_objects_end_their_page_early() {
-        let site = Site::new();
-        let repository = site.open().await;
-        let packer = Packer::new(&repository);
-
-        let mut pages = Pages::default();
-        for key in ["a", "b", "c"] {
-            let version = Version { id: 1, ..Version::default() };
-            let content = vec![Id::default(); 40_000];
-            let saved = SavedVersion { key: key.into(), version, parts: None, length: 0, content };
-            pages.push(&packer, saved).await.unwrap();
-        }
-
-        assert_eq!(pages.stored.len(), 1);
-        assert_eq!(pages.open.len(), 1);
     }
 }
