@@ -115,3 +115,23 @@ def test_tls_needs_a_trusted_certificate_for_the_host_of_the_url(s3, tls_hook, n
     assert tls_hook.notified() == {"key"}
     assert queued_events(topic) == 0
     assert is_listed(topic)
+
+
+def test_health_warns_of_a_dead_webhook_long_before_its_queue_is_full(cluster, s3, hook, name):
+    cluster.up("--steward")
+    hook.rule("allow")
+    hook.status = 500
+    topic = Topic(name, hook.url)
+
+    # Each event repeats the metadata, so these take more than 3.2 MiB.
+    for number in range(450):
+        s3.put_object(Bucket=name, Key=str(number), Metadata={"filler": "x" * 7800})
+
+    def backlogs():
+        return cluster.health_checks().get("S3_WEBHOOK_BACKLOG")
+
+    wait_for("the warning", backlogs, [f"admin:{name} has many events that wait for its webhook"])
+    assert topic.attribute("QueueFull") == "false"
+
+    topic.sns.delete_topic(TopicArn=topic.arn)
+    wait_for("the warning's end", backlogs, None)

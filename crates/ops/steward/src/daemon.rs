@@ -13,6 +13,7 @@ use crate::probes::Probes;
 use crate::quorum::QuorumWatch;
 use crate::requests::Requests;
 use crate::settings_copy::{self, SettingsCopy};
+use crate::webhook_queues::{self, WEBHOOK_BACKLOG};
 use anyhow::Context;
 use levels::{Level, StorageLevel};
 use runtime::{Service, System, spawn_local};
@@ -44,7 +45,7 @@ const RETRY: u32 = 12;
 const ABSENCE: u32 = 24;
 /// The `--id` of the steward of `loligo up`. Its folder lies in the cluster's.
 const UP_ID: &str = "up";
-/// In rounds: the time between two looks for mirror daemons, disk services and failed NFS exports.
+/// In rounds: the time between two looks for mirror daemons, disk services, NFS exports and S3's queues.
 const DAEMON_LOOK: u32 = 6;
 /// In rounds: the time between two heartbeats.
 const HEARTBEAT: u32 = 12;
@@ -91,6 +92,8 @@ struct Leadership {
     checking_exports: Option<JoinHandle<(ExportWatch, Vec<Check>)>>,
     export_watch: ExportWatch,
     failed_exports: Vec<Check>,
+    checking_queues: Option<JoinHandle<Vec<Check>>>,
+    backlogs: Vec<Check>,
     mirrors: MirrorWatch,
     disk_services: DiskServiceWatch,
     next_daemon_look: Duration,
@@ -129,6 +132,7 @@ impl Leadership {
                 .filter(|check| check.code == EXPORT_FAILED)
                 .cloned()
                 .collect(),
+            backlogs: state.checks.iter().filter(|check| check.code == WEBHOOK_BACKLOG).cloned().collect(),
             acme: AcmeLeader::resume(&state.checks),
             mirrors: MirrorWatch::resume(&state.checks),
             disk_services: DiskServiceWatch::resume(&state.checks),
@@ -174,6 +178,19 @@ impl Leadership {
     async fn end_export_check(&mut self) {
         if let Some(task) = self.checking_exports.take_if(|task| task.is_finished()) {
             (self.export_watch, self.failed_exports) = task.await.unwrap_or_default();
+        }
+    }
+
+    fn begin_queue_check(&mut self, cluster: &Cluster) {
+        if self.checking_queues.is_none() {
+            let check = webhook_queues::check(cluster.rados.clone(), self.backlogs.clone());
+            self.checking_queues = Some(spawn_local(check));
+        }
+    }
+
+    async fn end_queue_check(&mut self) {
+        if let Some(task) = self.checking_queues.take_if(|task| task.is_finished()) {
+            self.backlogs = task.await.unwrap_or_default();
         }
     }
 
@@ -321,10 +338,12 @@ impl Steward {
         leader.probe(settings).await;
         leader.end_scrape().await;
         leader.end_export_check().await;
+        leader.end_queue_check().await;
         leader.acme.collect().await;
         if System::mono() >= leader.next_daemon_look {
             leader.next_daemon_look = System::mono() + self.interval * DAEMON_LOOK;
             leader.begin_export_check(cluster);
+            leader.begin_queue_check(cluster);
             if let Err(e) = leader.check_mirrors(cluster, monitors).await {
                 tracing::warn!("the mirror daemons are not checked: {e:#}");
             }
@@ -356,6 +375,7 @@ impl Steward {
         checks.extend(leader.disk_services.checks.iter().cloned());
         checks.extend(leader.acme.checks.iter().cloned());
         checks.extend(leader.failed_exports.iter().cloned());
+        checks.extend(leader.backlogs.iter().cloned());
         checks.extend(leader.notifier.checks(&settings.notify));
         checks.extend(settings_copy::check(stored, settings));
         let omissions = read::<Vec<String>>(stored, keys::INCOMPLETE_RESTORE).unwrap_or_default();

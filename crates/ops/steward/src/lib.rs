@@ -34,6 +34,7 @@ mod settings_copy;
 mod smtp;
 mod stalls;
 mod verification;
+mod webhook_queues;
 
 pub use cluster::{Cluster, ClusterArgs};
 pub use join::join_cloud;

@@ -206,6 +206,10 @@ pub fn for_check(code: &str) -> &'static str {
             "Its clients get errors. Remove the export: `ceph nfs export rm CLUSTER PSEUDO`. If it is still needed, \
              create it again when its folder is there, and have the clients mount it again."
         }
+        "S3_WEBHOOK_BACKLOG" => {
+            "Once the topic's queue is full, its buckets refuse changes. `loligo radosgw-admin topic list` shows \
+             the webhook's last error. Have its owner fix the webhook, or delete the topic."
+        }
         "CERTIFICATE_EXPIRING" => {
             "Renew it. The cloud's own is replaced by `loligo tls certificate --cert FILE --key FILE`, and a \
              gateway's in its file."
