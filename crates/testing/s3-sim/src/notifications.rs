@@ -44,7 +44,7 @@ impl Webhooks for Receiver {
         messages: &'a [Message],
     ) -> LocalFuture<'a, Vec<Outcome>> {
         Box::pin(async move {
-            if self.world.lasting.get().dead_webhook == Some(&topic.name) {
+            if self.world.lasting.get().dead_webhook == Some(topic.name.as_str()) {
                 self.io.pause(Duration::from_nanos(self.world.below(10 * SECOND))).await;
                 return vec![Err("the webhook is dead".into()); messages.len()];
             }

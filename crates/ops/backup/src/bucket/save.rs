@@ -27,7 +27,7 @@ enum Finding {
     Listed {
         key: String,
         version: Version,
-        earlier: Option<PageEntry>,
+        earlier: Option<Box<PageEntry>>,
     },
     /// Only the former listing has it.
     Removed(SavedVersion),
@@ -64,7 +64,7 @@ impl<'a> Merge<'a> {
                     break 'listing;
                 }
 
-                let earlier = self.advance_to(Some(&position)).await?;
+                let earlier = self.advance_to(Some(&position)).await?.map(Box::new);
                 self.add(Finding::Listed { key: name, version, earlier }).await?;
                 after = Some(position);
             }
