@@ -122,7 +122,7 @@ def article(hosts):
     ceph1("ceph-deploy purgedata ceph{1,2,3}")
     ceph1("ceph-deploy forgetkeys")
     assert ceph3(files) == bare, ceph3(files)
-    ceph1("ceph-deploy disk zap ceph{1,2,3}:sd{b,c,d}")
+    ceph1("ceph-deploy disk zap ceph{1,2,3}:sd{b,c,d} --yes-i-really-mean-it")
     ceph2("rm -r /srv/*")
     deploy_as_the_article(ceph1, ceph2)
     check_as_the_article(ceph1)

@@ -78,9 +78,10 @@ def wipe(ceph1: Host, ceph2: Host) -> None:
     ceph1("ceph-deploy disk zap ceph1:sdb", "no monitor can tell", code=1)
     ceph1(f"ceph-deploy disk zap ceph1:sdb {FLAG}")
 
-    # A script takes the rest apart without any flag.
+    # A script takes the rest apart. The hosts then no longer know their disks from another cluster's.
     ceph1("ceph-deploy purge ceph{2,3}; ceph-deploy purgedata ceph{2,3}; ceph-deploy forgetkeys")
-    ceph1("ceph-deploy disk zap ceph1:sdc ceph2:sdb ceph2:sdd ceph3:sdb")
+    ceph1("ceph-deploy disk zap ceph3:sdb", "not known as this cluster's", FLAG, code=1)
+    ceph1(f"ceph-deploy disk zap ceph1:sdc ceph2:sdb ceph2:sdd ceph3:sdb {FLAG}")
 
 
 def story(lab: Lab) -> None:

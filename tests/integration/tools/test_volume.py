@@ -14,6 +14,7 @@ from harness.process import refused, run
 from harness.wait import wait_until
 
 FLAG = "--yes-i-really-mean-it"
+FOREIGN = "has content that is not known as this cluster's"
 ENTER = """mount --bind host/etc /etc/ceph
 mount --bind host/lib /var/lib
 mount --bind host/run /run
@@ -54,9 +55,29 @@ def test_the_file_system_of_a_needed_osd_is_not_wiped(host, disk, cluster, pool)
     refused(1, "this would destroy osd.0", *VOLUME, "lvm", "zap", disk)
     assert uuid_on(disk) == uuid
 
-    run("mkfs.ext4 -qF", disk)
+
+def test_content_that_is_not_the_clusters_is_wiped_only_with_the_flag(host, disk, cluster):
+    join(host, cluster)
+    with open(disk, "r+") as device:
+        device.write(f"bluestore block device\n{uuid4()}\n")
+    refused(1, f"{FOREIGN}(.|\n)*{FLAG}", *VOLUME, "lvm", "zap", disk)
+    assert b"bluestore" in Path("disk").read_bytes()
+    run(*VOLUME, "lvm", "zap", FLAG, disk)
+
+    run("sfdisk -q --label gpt", disk, stdin="size=8MiB\nsize=8MiB\n")
+    run("partx --update", disk)
+    removed = str(uuid4())
+    run("mkfs.ext4 -q -U", removed, f"{disk}p1")
+    run("mkswap -q", f"{disk}p2")
+    record = {"uuid": removed, "id": 9, "is_ready": True, "asked": {"data": f"{disk}p1"}, "home": f"{disk}p1"}
+    (host / "lib/loligo/osds-removed").mkdir()
+    (host / f"lib/loligo/osds-removed/{removed}.json").write_text(json.dumps(record))
+    refused(1, f"{disk}p2 {FOREIGN}: swap", *VOLUME, "lvm", "zap", disk)
+
+    # What is left is a blank partition, and that of an OSD which this host has removed.
+    run(*VOLUME, "lvm", "zap", FLAG, f"{disk}p2")
     run(*VOLUME, "lvm", "zap", disk)
-    assert uuid_on(disk) == ""
+    assert not Path(f"{disk}p1").exists()
 
 
 @pytest.mark.long
@@ -73,10 +94,10 @@ def test_while_the_cluster_is_down_what_may_be_an_osd_is_wiped_only_with_the_fla
     run(*VOLUME, "lvm", "zap", FLAG, disk)
     assert uuid_on(disk) == ""
 
-    # A host without a key cannot ask, and spares only what is an OSD beyond doubt.
+    # A host without a key cannot ask.
     (host / "etc/ceph.client.admin.keyring").unlink()
     run("mkfs.ext4 -q", disk)
-    run(*VOLUME, "lvm", "zap", disk)
+    refused(1, FOREIGN, *VOLUME, "lvm", "zap", disk)
     with open(disk, "r+") as device:
         device.write(f"bluestore block device\n{uuid}\n")
     refused(1, "may hold an OSD", *VOLUME, "lvm", "zap", disk)
@@ -86,7 +107,8 @@ def test_a_host_without_a_ceph_conf_wipes_an_osds_disk_only_with_the_flag(host, 
     """It may have been installed anew, and its cluster may be waiting for this disk."""
     (host / "etc/ceph.client.admin.keyring").write_text("[client.admin]\n")
     run("mkfs.ext4 -q", disk)
-    run(*VOLUME, "lvm", "zap", disk)
+    refused(1, f"{FOREIGN}: ext4", *VOLUME, "lvm", "zap", disk)
+    run(*VOLUME, "lvm", "zap", FLAG, disk)
     assert uuid_on(disk) == ""
 
     with open(disk, "r+") as device:
@@ -105,7 +127,7 @@ def test_a_partition_may_be_named_twice(host, disk, names):
     run("mkfs.ext4 -q", f"{disk}p1")
     Path("link").symlink_to(f"{disk}p1")
 
-    run(*VOLUME, "lvm", "zap", "--destroy", *(str(Path(name.format(disk)).absolute()) for name in names))
+    run(*VOLUME, "lvm", "zap", "--destroy", FLAG, *(str(Path(name.format(disk)).absolute()) for name in names))
     assert not Path(f"{disk}p1").exists()
     assert Path(f"{disk}p2").exists() == ("link" in names)
 

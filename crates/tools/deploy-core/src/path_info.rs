@@ -48,6 +48,17 @@ pub struct Stray {
     pub is_free: bool,
 }
 
+/// Content that belongs to no present or former OSD of the host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnknownContent {
+    /// The device or partition that has it.
+    pub path: String,
+    /// Its signature as `blkid` names it, or other words for it.
+    pub kind: String,
+    /// The uuids that it bears. It is the cluster's if the map has an OSD with one of them.
+    pub uuids: BTreeSet<String>,
+}
+
 /// The findings at one path of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathInfo {
@@ -81,6 +92,8 @@ pub struct PathInfo {
     /// It is or has a logical volume that Ceph made for the cluster in the host's `ceph.conf`.
     #[serde(default)]
     pub has_ceph_volumes: bool,
+    #[serde(default)]
+    pub unknown: Vec<UnknownContent>,
     /// The OSDs whose homes are here.
     #[serde(default)]
     pub osds: Vec<Record>,
@@ -220,6 +233,17 @@ impl PathInfo {
     /// Refuses to wipe anything but an idle device.
     pub fn check_zap(&self) -> Result<(), Failure> {
         if self.is_device() { self.check_unused() } else { self.wrong("is no disk and no partition") }
+    }
+
+    /// Refuses to wipe content that is not this cluster's. `mapped` has the uuids of the OSDs in its map.
+    pub fn check_not_foreign(&self, mapped: &BTreeSet<String>) -> Result<(), Failure> {
+        let Some(foreign) = self.unknown.iter().find(|content| content.uuids.is_disjoint(mapped)) else {
+            return Ok(());
+        };
+
+        let why =
+            format!("{} has content that is not known as this cluster's: {}", foreign.path, foreign.kind);
+        Err(Failure::last_copy(why, "take another disk"))
     }
 
     /// The path's state as it will be after a zap.

@@ -39,7 +39,7 @@ pub struct Args {
     /// Do not ask before removing hosts, daemons or data
     #[arg(long, global = true)]
     pub(crate) yes: bool,
-    /// Let `disk zap`, `purgedata` and `forgetkeys` delete what may be the last copy of live data
+    /// Let `disk zap`, `purgedata` and `forgetkeys` delete foreign data, or the last copy of live data
     #[arg(long, global = true)]
     pub(crate) yes_i_really_mean_it: bool,
     #[command(flatten)]

@@ -109,7 +109,7 @@ enum Lvm {
         /// Also remove the partition or the logical volume, and all logical volumes that lie on the device
         #[arg(long)]
         destroy: bool,
-        /// Wipe what may be the last copy of live data
+        /// Wipe foreign data, or what may be the last copy of live data
         #[arg(long)]
         yes_i_really_mean_it: bool,
     },

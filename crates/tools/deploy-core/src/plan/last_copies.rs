@@ -1,7 +1,7 @@
 //! The guards of `disk zap`, `purgedata` and `forgetkeys`.
 //!
-//! Scripts call these commands without a question, to take a whole cluster apart or to reuse old disks. That
-//! keeps working. But while the cluster is in service, they delete nothing that it has only once.
+//! Scripts call these commands without a question. So without `--yes-i-really-mean-it` they delete nothing that
+//! a cluster in service has only once, and wipe no content that is not this cluster's.
 
 use super::planner::{Planner, Stage};
 use crate::facts::{Cluster, Host, Package};
@@ -9,6 +9,7 @@ use crate::failure::Failure;
 use crate::files;
 use crate::path_info::PathInfo;
 use crate::step::{Daemon, Step};
+use std::collections::BTreeSet;
 
 /// `purgedata` deletes these, and so the OSDs whose folders or journals lie there.
 const PURGED: [&str; 2] = ["/var/lib/ceph/", "/var/lib/loligo/"];
@@ -58,6 +59,19 @@ impl<'w> Planner<'w> {
             self.plan.stages.insert(0, check);
         }
         Ok(())
+    }
+
+    /// Refuses content that neither the host's records nor the map attribute to an OSD of this cluster.
+    pub(super) fn guard_foreign_content(&self, host: &str, path_info: &PathInfo) -> Result<(), Failure> {
+        if self.world.may_wipe_last_copies {
+            return Ok(());
+        }
+
+        let mut mapped = BTreeSet::new();
+        if let Some(cluster) = self.world.cluster() {
+            mapped.extend(cluster.osds.iter().map(|osd| osd.uuid.clone()));
+        }
+        path_info.check_not_foreign(&mapped).map_err(|failure| failure.on(host))
     }
 
     pub(super) fn guard_zap(&mut self, host: &str, path_info: &PathInfo) -> Result<(), Failure> {

@@ -65,6 +65,7 @@ impl Planner<'_> {
         }
 
         self.guard_zap(host, &path_info)?;
+        self.guard_foreign_content(host, &path_info)?;
         self.plan
             .losses
             .extend(path_info.content.map(|content| format!("{host}: all on {path} ({content})")));
@@ -351,6 +352,7 @@ impl Planner<'_> {
                     return Err(Failure::new(why, format!("ceph-deploy disk list {host}")).on(host));
                 }
 
+                self.guard_foreign_content(host, &path_info)?;
                 self.plan.losses.push(format!("{host}: all on {}", path_info.path));
                 self.zapped.insert((host.into(), path_info.real));
                 self.step(host, Step::Zap(path_info.path))?;

@@ -42,6 +42,7 @@ mod system;
 mod takeover;
 mod undone;
 mod units;
+mod unknown_content;
 mod zap;
 
 pub use disk_jobs::serve as serve_disk_jobs;

@@ -4,6 +4,7 @@ use super::devices::{self, BLOCK, BY_GUID, DATA, DB, Device, JOURNAL};
 use super::luks;
 use super::lvm::{self, LogicalVolume};
 use super::system::name_of;
+use super::unknown_content;
 use deploy_core::disks::Record;
 use deploy_core::marks;
 use deploy_core::path_info::{PathInfo, PathKind, Stray};
@@ -179,6 +180,11 @@ fn at_device(
     path_info.guids = guids;
 
     let volumes = note_marks(path_info, device)?;
+    // A device with an OSD of this host is never wiped, so only the others need the closer look.
+    if !path_info.owners.iter().any(|record| record.is_ready) {
+        path_info.unknown = unknown_content::on(device, records)?;
+    }
+
     let is_of_osd = table.iter().any(|e| [DATA.1, BLOCK.1].contains(&&*e.code));
     path_info.has_osd_marks |= is_of_osd && path_info.content.is_some();
     let is_on_volume =

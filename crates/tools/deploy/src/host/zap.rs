@@ -91,8 +91,11 @@ fn login() -> anyhow::Result<Option<Ceph>> {
 
 /// What the plan of `deploy disk zap` checks, by this host's own means.
 fn check_no_last_copy(paths: &[PathInfo]) -> anyhow::Result<()> {
+    let check_not_foreign = |mapped: BTreeSet<String>| -> anyhow::Result<()> {
+        Ok(paths.iter().try_for_each(|path| path.check_not_foreign(&mapped))?)
+    };
     if paths.iter().all(|path| path.uuids.is_empty() && !path.has_osd_marks) {
-        return Ok(());
+        return check_not_foreign(BTreeSet::new());
     }
 
     let login = login()?;
@@ -101,7 +104,7 @@ fn check_no_last_copy(paths: &[PathInfo]) -> anyhow::Result<()> {
         // Only the map could tell an OSD's file system on a partition or a multipath device from any other.
         let may_hold_osd = |path: &PathInfo| path.has_osd_marks || (has_key && !path.uuids.is_empty());
         let Some(path) = paths.iter().find(|path| may_hold_osd(path) && path.owners.is_empty()) else {
-            return Ok(());
+            return check_not_foreign(BTreeSet::new());
         };
         let why =
             format!("{} may hold an OSD, and no monitor tells this host whether it is needed", path.path);
@@ -110,7 +113,9 @@ fn check_no_last_copy(paths: &[PathInfo]) -> anyhow::Result<()> {
     };
 
     let mut held = osds.iter().filter(|(_, uuid)| paths.iter().any(|path| path.has_unrecorded(uuid)));
-    held.try_for_each(|(id, _)| ceph.require_safe_to_destroy(*id))
+    held.try_for_each(|(id, _)| ceph.require_safe_to_destroy(*id))?;
+
+    check_not_foreign(osds.iter().map(|(_, uuid)| uuid.clone()).collect())
 }
 
 /// In a DOS table, the removal of one partition can renumber or remove others.

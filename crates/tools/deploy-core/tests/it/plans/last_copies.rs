@@ -2,6 +2,7 @@
 
 use super::*;
 use deploy_core::marks;
+use deploy_core::path_info::UnknownContent;
 
 const FLAG: &str = "--yes-i-really-mean-it";
 const WIPES: &str = "a: wipe /dev/sdc; ";
@@ -43,6 +44,31 @@ fn a_part_of_a_mapped_osd_is_checked_before_anything_is_wiped() {
 
     assert_eq!(zap(&with_stray("removed")), WIPES);
     assert_eq!(zap(&meant(with_stray("b"))), WIPES);
+}
+
+/// The same disk, if the host has never had that OSD.
+fn with_unknown(uuid: &str) -> World {
+    let mut world = with_stray(uuid);
+    let content =
+        UnknownContent { path: "/dev/sdc1".into(), kind: "xfs".into(), uuids: [uuid.into()].into() };
+    host(&mut world, "a").paths[1].unknown.push(content);
+    world
+}
+
+#[test]
+fn foreign_content_is_wiped_only_with_the_flag() {
+    let refusal = ["refused", "/dev/sdc1 has content that is not known as this cluster's: xfs", FLAG];
+    let foreign = || with_unknown("of another cluster");
+    has_in_order(&zap(&foreign()), &refusal);
+    has_in_order(&zap(&purged(foreign(), &["a", "b", "c"])), &refusal);
+    has_in_order(&plan(&foreign(), |p| p.zap_for("a", &"sdc".parse().unwrap())), &refusal);
+    assert_eq!(zap(&meant(foreign())), WIPES);
+
+    let mut world = foreign();
+    host(&mut world, "a").paths[1].kind = PathKind::Partition;
+    has_in_order(&plan(&world, |p| p.replace_osd(0, "a", &"sdd:sdc".parse().unwrap(), true)), &refusal);
+
+    has_in_order(&zap(&with_unknown("b")), &["check that osd.1 has no last copy", "wipe /dev/sdc"]);
 }
 
 #[test]
