@@ -5,7 +5,6 @@ import time
 from cloudlab import Cloud
 from lab import Host, Lab, until, write
 
-# systemd would have given up a daemon that fails at once after 52 s.
 LATE_SECONDS = 300
 
 

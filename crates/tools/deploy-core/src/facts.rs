@@ -34,7 +34,7 @@ pub enum State {
     Outdated,
     /// It does not run.
     Stopped,
-    /// It has failed too often, and systemd has given up.
+    /// It has failed, and waits for systemd to start it again.
     Failed,
 }
 

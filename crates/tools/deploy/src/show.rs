@@ -11,9 +11,7 @@ fn state(host: &Host, daemon: &Daemon) -> &'static str {
         (_, Daemon::Osd(id)) if host.lost.contains(id) => "a disk is missing",
         (None, _) => "half made",
         (Some(State::Stopped), _) => "stopped",
-        (Some(State::Failed), _) => {
-            "failed; systemd has given up, until `systemctl reset-failed` and a new start"
-        }
+        (Some(State::Failed), _) => "failed; systemd starts it again",
         (_, Daemon::Mon(_)) if host.cluster.is_none() => "running, without a quorum",
         (Some(State::Outdated), _) => "running an earlier build",
         (Some(State::Running), _) if host.stock_mds.contains(daemon) => "running Debian's ceph-mds",

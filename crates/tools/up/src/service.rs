@@ -73,12 +73,15 @@ After=network-online.target libvirtd.service libvirt-guests.service virt-guest-s
 RequiresMountsFor={dir}
 # Without its folder, `up` would make a new cluster.
 AssertPathExists={run}
+StartLimitIntervalSec=0
 
 [Service]
 Type=notify
 ExecStart={program} up --foreground --dir {dir}
 Restart=on-failure
 RestartSec=10
+RestartSteps=6
+RestartMaxDelaySec=1min
 TimeoutStartSec=15min
 TimeoutStopSec=10min
 # It stops guests and daemons in their order. If it crashes, they run on.

@@ -80,13 +80,14 @@ pub fn all() -> anyhow::Result<Vec<Daemon>> {
 }
 
 pub fn state(daemon: &Daemon) -> anyhow::Result<State> {
-    let output = read_output(&["systemctl", "show", "--property=ActiveState,MainPID", &unit(daemon)])?;
+    let output = read_output(&["systemctl", "show", "--property=ActiveState,SubState,MainPID", &unit(daemon)])?;
     let value = |key| output.lines().find_map(|l| l.strip_prefix(key)).unwrap_or_default();
     let is_current = system::is_same_file(&format!("/proc/{}/exe", value("MainPID=")), INSTALLED);
     Ok(match value("ActiveState=") {
         "active" if is_current || is_stock_mds(daemon) => State::Running,
         "active" => State::Outdated,
         "failed" => State::Failed,
+        "activating" if value("SubState=").starts_with("auto-restart") => State::Failed,
         _ => State::Stopped,
     })
 }
@@ -139,7 +140,7 @@ pub fn await_serving(daemon: &Daemon) -> anyhow::Result<()> {
 }
 
 fn launch(daemon: &Daemon) -> anyhow::Result<()> {
-    // This clears the count of starts. It fails for a unit that was never loaded, which has none.
+    // This resets the pause between restarts. It fails for a unit that was never loaded, which has no such state.
     let _ = read_output(&["systemctl", "reset-failed", &unit(daemon)]);
     run(&["systemctl", "restart", &unit(daemon)]).map(drop).map_err(|e| explained(daemon, e))
 }

@@ -8,3 +8,4 @@ mod pg_reports;
 mod plan_request;
 mod s3_limits;
 mod shared_address;
+mod units;
