@@ -42,7 +42,7 @@ def story(lab: Lab) -> None:
     admin(f"echo twelve.bytes | loligo iscsi login add {TARGET} user --secret-file -")
 
     before = [host(PROCESS) for host in gateways]
-    apply("192.0.2.50", "192.0.2.50 is in none of its subnets", code=1)
+    apply("192.0.2.50", "192.0.2.50 is not a host address in public_network", code=1)
     assert [host(PROCESS) for host in gateways] == before
 
     apply(SHARED)

@@ -19,7 +19,6 @@ pub fn of(spec: &Spec) -> Vec<String> {
 
     let shared = [
         ("cloud_address", spec.cloud_address),
-        ("iscsi_address", spec.iscsi_address),
         ("nfs.address", spec.nfs.as_ref().and_then(|nfs| nfs.address)),
     ];
     for (key, address) in shared {

@@ -358,6 +358,13 @@ impl Spec {
             return Err(format!("iscsi_address {ip} is no address that initiators can reach"));
         }
 
+        // The gateways listen in the public network.
+        if let Some(IpNet::V4(network)) = self.public_network
+            && (ip <= network.network() || network.broadcast() <= ip)
+        {
+            return Err(format!("iscsi_address {ip} is not a host address in public_network {network}"));
+        }
+
         let of_nfs = self.nfs.as_ref().and_then(|nfs| nfs.address);
         let is_a_hosts = self.hosts.values().any(|host| host.address == Some(ip.into()));
         if is_a_hosts || [self.cloud_address, of_nfs].contains(&Some(ip)) {

@@ -80,7 +80,8 @@ pub fn all() -> anyhow::Result<Vec<Daemon>> {
 }
 
 pub fn state(daemon: &Daemon) -> anyhow::Result<State> {
-    let output = read_output(&["systemctl", "show", "--property=ActiveState,SubState,MainPID", &unit(daemon)])?;
+    let output =
+        read_output(&["systemctl", "show", "--property=ActiveState,SubState,MainPID", &unit(daemon)])?;
     let value = |key| output.lines().find_map(|l| l.strip_prefix(key)).unwrap_or_default();
     let is_current = system::is_same_file(&format!("/proc/{}/exe", value("MainPID=")), INSTALLED);
     Ok(match value("ActiveState=") {

@@ -56,10 +56,13 @@ fn iscsi_gateways_share_an_address_which_the_clouds_backends_hand_out() {
     for bad in [
         format!("iscsi_address = '10.0.0.9'\n{SPEC}"),
         file("127.0.0.9", ""),
+        file("10.0.1.9", "public_network = '10.0.0.0/24'"),
+        file("10.0.0.255", "public_network = '10.0.0.0/24'"),
         file("10.0.0.9", "cloud_address = '10.0.0.9'"),
     ] {
         assert!(Spec::parse(&bad).unwrap_err().contains("iscsi_address"), "{bad}");
     }
+    assert!(Spec::parse(&file("10.0.0.9", "public_network = '10.0.0.0/24'")).is_ok());
     has_in_order(&apply(&world, &file("10.0.0.1", "")), &["refused: 10.0.0.1 is its own address"]);
 
     host(&mut world, "b").package = Package::Other;
