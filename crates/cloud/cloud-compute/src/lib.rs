@@ -42,6 +42,7 @@ pub use hardware::cpu::follow_cloud_conf;
 pub use hardware::{HostSettings, HostsReport};
 pub use hosts::failure::check as check_hosts;
 pub use hosts::logins::follow as follow_logins;
+pub use hosts::reserved_volumes::follow as follow_reserved_volumes;
 pub use hosts::scheduler::used;
 pub use housekeeping::housekeeping;
 pub use migration::drain::{DrainProgress, DrainReport, drain, enable, is_back_from_drain};

@@ -389,13 +389,8 @@ pub fn bind_target(state: &mut State, now: Timestamp, server: &str, target: Opti
     network::bind_target(state, now.utime(), server, target);
 }
 
-/// The server is gone: volumes and ports are free again, and those that were made for it go.
-pub fn release(state: &mut State, now: Timestamp, s: &Server) {
-    for d in &s.disks {
-        if let Source::Volume { attachment, dies, .. } = &d.source {
-            volume::detach(state, now, attachment, *dies);
-        }
-    }
+/// The server is gone: its ports are free again, and those that were made for it go.
+pub fn release_ports(state: &mut State, now: Timestamp, s: &Server) {
     network::unplug_all(state, now.utime(), &s.id);
 }
 

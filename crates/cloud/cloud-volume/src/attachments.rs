@@ -120,6 +120,11 @@ pub fn check_kept(ctx: &Ctx<'_>, state: &State, a: &Attachment) -> Result<(), Fa
         return Ok(());
     }
     let server = a.server.as_deref().unwrap_or_default();
+    if state.compute.servers.get(server).is_some_and(|server| server.ended.is_some()) {
+        return Err(Fault::conflict(format!(
+            "The volume stays reserved until the host of the deleted instance {server} answers, or is fenced."
+        )));
+    }
     Err(Fault::conflict(format!("Detach volume from instance {server} using the Compute API")))
 }
 

@@ -57,6 +57,7 @@ mod qos;
 mod quotas;
 mod records;
 mod reimage;
+pub mod reservations;
 mod reset;
 pub mod restores;
 mod retype;

@@ -13,8 +13,8 @@ use cloud_state::table::Row;
 use cloud_state::vault::mac;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
-    CopyPurpose, Discard, MarkState, Move, MovePhase, MoveResult, Placement, Snapshot, SnapshotsBy, Status,
-    Tables, Volume, VolumeJob, VolumeType,
+    AttachmentsBy, CopyPurpose, Discard, MarkState, Move, MovePhase, MoveResult, Placement, Snapshot,
+    SnapshotsBy, Status, Tables, Volume, VolumeJob, VolumeType,
 };
 use cloud_state::{Owned, State, Timestamp, uuid_of};
 use host_state::disk_copy::{self, DiskCopy, Phase};
@@ -117,9 +117,15 @@ fn is_busy(s: &Server) -> bool {
     s.task.is_some() || s.desired.is_suspended
 }
 
+/// True while the guest of a deleted server may still write to a volume that no server has.
+fn is_reserved(state: &State, volume: &str) -> bool {
+    state.volume.attachments.totals(AttachmentsBy::Volume(volume)).count > 0
+}
+
 /// Begins an attempt.
 pub(crate) fn begin(state: &mut State, m: Move) {
     let phase = match server_of(state, &m.volume) {
+        None if is_reserved(state, &m.volume) => MovePhase::Pending,
         None => MovePhase::Copying(None),
         Some(s) if is_busy(s) => MovePhase::Pending,
         Some(s) if s.host.is_none() => MovePhase::Copying(Some(s.desired.number)),
@@ -295,7 +301,7 @@ fn follow(state: &mut State, now: Timestamp, volume: &str) -> Option<Move> {
     let server = server_of(state, volume);
     let number = server.map(|s| s.desired.number);
     let fits = match &m.phase {
-        MovePhase::Pending => server.is_some_and(is_busy),
+        MovePhase::Pending => server.map_or_else(|| is_reserved(state, volume), is_busy),
         MovePhase::Quiescing(at) => number == Some(*at),
         MovePhase::Copying(at) => number == *at,
         MovePhase::Preparing { host, .. } | MovePhase::OnHost(host, _) => {

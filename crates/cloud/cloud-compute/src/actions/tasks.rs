@@ -8,7 +8,7 @@
 
 use crate::guests::open_disks::unshared_disks;
 use crate::guests::{guest, start_order, unchecked};
-use crate::hosts::agents;
+use crate::hosts::{agents, reserved_volumes};
 use crate::migration::migrations;
 use crate::servers::{formats, history};
 use crate::snapshots::{frozen_images, snapshot_disks};
@@ -317,7 +317,8 @@ fn finish(state: &mut State, mut server: Server, now: Timestamp) {
 fn bury(state: &mut State, mut s: Server, now: Timestamp) {
     snapshot_disks::delete_all(state, now, &s);
     unchecked::doubt_volumes(state, &s.id, &s.disks);
-    other_services::release(state, now, &s);
+    reserved_volumes::detach_all(state, now, &s);
+    other_services::release_ports(state, now, &s);
     other_services::delete_shelved_image(state, now, &s);
     (s.ended, s.vm_state, s.power) = (Some(now), VmState::Deleted, Power::Gone);
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);

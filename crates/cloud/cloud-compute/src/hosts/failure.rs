@@ -3,7 +3,7 @@
 //! Nothing here polls. Each check tells [`Hosts::check_at`] when something will be due, and so does each
 //! event that could end a phase.
 
-use super::fence;
+use super::{fence, reserved_volumes};
 use crate::actions::tasks;
 use crate::guests::start_order;
 use crate::migration::evacuate;
@@ -194,6 +194,7 @@ fn is_worthwhile(state: &State, host: &str) -> bool {
 
     all.has_live_migrations(host)
         || may_have_guests && has_deleted_server
+        || reserved_volumes::any_awaits(state, host)
         || cloud_network::can_fail_over(state, host)
         || evacuate::can_restart_any(state, host)
 }

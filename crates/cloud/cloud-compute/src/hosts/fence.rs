@@ -8,7 +8,7 @@
 //!
 //! [`Hold`]: cloud_state::compute::Hold
 
-use super::{agents, identity};
+use super::{agents, identity, reserved_volumes};
 use crate::actions::tasks;
 use crate::guests::open_disks;
 use crate::migration::{evacuate, live_migration};
@@ -150,13 +150,20 @@ fn servers<'s>(all: &'s Tables, host: &str) -> impl Iterator<Item = &'s Server> 
     all.servers.by(ServersBy::Host(host)).chain(held)
 }
 
+/// The clusters beside the cloud's own in which a server's guest may have an image open.
+fn other_clusters(state: &State, server: &str) -> BTreeSet<String> {
+    let images = reserved_volumes::images(state, server);
+    images.into_iter().filter_map(|(image, _)| image.pool.account.cluster).collect()
+}
+
 /// No guest of the host can write to the cloud's own cluster any more. The host learns of no further disk, so
 /// the other clusters that need a fence are known now.
 fn raised(state: &mut State, mut fence: Fence, now: Timestamp) {
     let host = fence.host.clone();
-    for s in servers(&state.compute, &host) {
-        for fsid in open_disks::images(state, s).into_iter().filter_map(|(at, _)| at.pool.account.cluster) {
-            fence.clusters.entry(fsid).or_default().waiting.insert(s.id.clone());
+    let present = servers(&state.compute, &host).map(|server| server.id.as_str());
+    for server in present.chain(reserved_volumes::deleted_on(&state.compute, &host)) {
+        for fsid in other_clusters(state, server) {
+            fence.clusters.entry(fsid).or_default().waiting.insert(server.to_owned());
         }
     }
 
@@ -283,7 +290,18 @@ fn disks(state: &State, host: &str, cluster: &ClusterId) -> Vec<Location> {
     let is_held = |s: &Server| state.compute.holds.get(&s.id).is_some_and(|hold| hold.source == host);
     let is_only_on_host = |s: &Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
     let own = servers(&state.compute, host).filter(|s| is_held(s) || is_only_on_host(s));
-    own.flat_map(|s| open_disks::unshared_disks(state, s)).filter(|at| at.cluster() == cluster).collect()
+    let mut disks: Vec<Location> = own.flat_map(|s| open_disks::unshared_disks(state, s)).collect();
+
+    for server in reserved_volumes::deleted_on(&state.compute, host) {
+        for (image, is_shared) in reserved_volumes::images(state, server) {
+            if !is_shared && !disks.contains(&image) {
+                disks.push(image);
+            }
+        }
+    }
+
+    disks.retain(|image| image.cluster() == cluster);
+    disks
 }
 
 fn job_key(host: &str, cluster: &ClusterId) -> String {

@@ -646,6 +646,9 @@ impl Machine for Cloud {
             self.local.hosts.lead(now);
             compute::follow_guests(&mut self.next, &self.local.hosts, now);
         }
+        if self.quorum.leads {
+            compute::follow_reserved_volumes(&mut self.next, now.into());
+        }
 
         self.flush(&mut out);
         self.schedule_jobs(now, &mut out);

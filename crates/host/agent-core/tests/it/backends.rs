@@ -10,9 +10,9 @@ use cloud_core::storage::{Account, Backend, CephPool, Cluster, Owner};
 use cloud_core::volume::settings::{Change, Update};
 use host_state::Server;
 use host_state::source::Credential;
-use http_core::Method::Post;
+use http_core::Method::{Delete, Post};
 use libvirt_core::State::Running;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Makes another cluster the only backend, and attaches a volume of it.
 fn attach_far(w: &mut World, server: &str) -> String {
@@ -84,4 +84,29 @@ fn a_cluster_that_takes_no_fence_holds_up_only_its_own_servers() {
         until(&mut w, |w| w.fences.blocklist.is_empty());
         assert!(w.fences.other_blocklist.is_empty() && w.domains(0).is_empty());
     }
+}
+
+#[test]
+fn the_volume_of_a_deleted_server_is_reserved_until_its_host_is_fenced_in_its_cluster() {
+    let (mut w, network) = site(3, 2);
+    let id = boot(&mut w, &network, "small");
+    attach_far(&mut w, &id);
+    let status = |w: &World| w.state().unwrap().volume.volumes.iter().next().unwrap().status.word();
+
+    // The agent's death alone fences nothing, so the server is gone before the fence begins.
+    w.kill_agent(0);
+    wait(&mut w, 70);
+    w.ok(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null);
+    settle(&mut w, &id, "gone");
+    assert_eq!((status(&w), w.fences.blocklist.len()), ("reserved", 0));
+
+    w.fences.is_other_silent = true;
+    w.power_cut(0);
+    until(&mut w, |w| !w.fences.blocklist.is_empty());
+    wait(&mut w, 30);
+    assert_eq!(status(&w), "reserved");
+
+    w.fences.is_other_silent = false;
+    until(&mut w, |w| status(w) == "available");
+    assert_eq!(w.fences.other_blocklist, [address(0)].into());
 }

@@ -8,6 +8,8 @@ use cloud_core::CloudEvent;
 use cloud_core::compute::{FenceJob, FenceTarget, HostProbe};
 use cloud_core::jobs::JobOutcome;
 use cloud_state::Ceph;
+use cloud_state::compute::FencePhase;
+use cloud_state::storage::Location;
 use host_state::identity::{HostIdentity, Identity, IdentityStage};
 use http_core::Method::Post;
 use libvirt_core::Writer;
@@ -147,6 +149,32 @@ impl World {
         }
 
         JobOutcome::Done
+    }
+
+    /// Blocklists the QEMUs that have these images open now. One that starts later is a new client.
+    pub fn fence_clients(&mut self, images: &[Location]) {
+        let images: Vec<String> = images.iter().map(ToString::to_string).collect();
+        self.fenced.extend(images.clone());
+
+        for n in 0..self.hosts.len() {
+            let fence = self.state().and_then(|state| state.compute.fences.get(&self.hosts[n].name));
+            let is_vouched_for = fence
+                .is_some_and(|fence| fence.phase >= FencePhase::Raising && fence.target(&None).is_none());
+            let fake = &self.hosts[n].fake;
+
+            for guest in fake.writers() {
+                if guest.disks.iter().any(|disk| images.contains(disk)) {
+                    self.writers.fenced_qemus.insert((n, guest.process));
+                }
+            }
+
+            // The operator has said that the host is off, since nothing can fence it.
+            for (uuid, machine) in fake.machines() {
+                if is_vouched_for && images.iter().any(|image| machine.disks.contains_key(image)) {
+                    self.writers.vouched_for.insert((n, uuid));
+                }
+            }
+        }
     }
 
     pub fn fence(&mut self, job: &FenceJob) -> JobOutcome {

@@ -259,7 +259,7 @@ fn a_volume_is_not_free_before_its_guest_lets_go_though_the_agent_is_new() {
 }
 
 #[test]
-fn the_guest_of_a_silent_host_is_blocklisted_before_its_volume_is_free() {
+fn the_volume_of_a_server_that_is_deleted_on_a_silent_host_is_reserved_until_the_host_confirms() {
     for (is_silent, wait) in [(false, 0), (true, 0), (true, 400)] {
         let (mut w, id, volume, _) = with_volume();
         if is_silent {
@@ -271,12 +271,21 @@ fn the_guest_of_a_silent_host_is_blocklisted_before_its_volume_is_free() {
         w.ok(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null);
         w.run(400);
         w.kill_cloud();
-        until(&mut w, &volume, "/volume/status", "available");
+        settle(&mut w, &id, "gone");
+        w.run(100);
+        until(&mut w, &volume, "/volume/status", if is_silent { "reserved" } else { "available" });
 
         let all =
             [format!("vms/{id}_disk"), format!("volumes/volume-{}", volume.rsplit('/').next().unwrap())];
         assert_eq!(w.fenced, if is_silent { all.into() } else { [].into() });
         assert_eq!(w.domains(0).contains_key(&id), is_silent);
+
+        if is_silent {
+            assert_eq!(w.api_request(Delete, &volume, Value::Null).status, 400);
+            w.revive(0);
+            until(&mut w, &volume, "/volume/status", "available");
+            assert!(w.domains(0).is_empty());
+        }
     }
 }
 

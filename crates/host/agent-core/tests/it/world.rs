@@ -129,7 +129,7 @@ pub struct World {
     pub peers: Peers,
     pub fences: Fences,
     pub targets: crate::iscsi::Targets,
-    writers: Writers,
+    pub writers: Writers,
     pub contents: Contents,
     pub marks: Marks,
     /// Only for tests that tell it what owners ask for.
@@ -589,15 +589,14 @@ impl World {
         }
     }
 
-    /// True if a guest's disks were all fenced, and then deleted with its server. A silent host may still try
-    /// to start it. The fake hypervisor does, but no QEMU opens an image in the trash.
-    fn has_no_disk(&self, guest: &Writer) -> bool {
-        let is_deleted = |disk: &String| match disk.strip_prefix("vms/") {
-            Some(name) => !self.disks.contains_key(name),
-            None => !self.contents.exists(disk),
+    /// True for a disk that was fenced, and then deleted with its server. A silent host may still start a guest
+    /// with it. The fake hypervisor opens it, but no QEMU opens an image in the trash.
+    fn is_deleted_with_server(&self, disk: &str) -> bool {
+        let exists = match disk.strip_prefix("vms/") {
+            Some(name) => self.disks.contains_key(name),
+            None => self.contents.exists(disk),
         };
-        !guest.disks.is_empty()
-            && guest.disks.iter().all(|disk| self.fenced.contains(disk) && is_deleted(disk))
+        !exists && self.fenced.contains(disk)
     }
 
     /// The guests write, unless they are fenced. Gives the images that they have written to.
@@ -608,13 +607,16 @@ impl World {
 
         let hosts = self.hosts.iter().enumerate();
         let guests = hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w)));
-        let can_write =
-            |(n, guest): &(usize, Writer)| !self.is_blocklisted(*n, guest) && !self.has_no_disk(guest);
-        let running: Vec<_> = guests.filter(can_write).collect();
+        let mut running: Vec<(usize, Writer)> =
+            guests.filter(|(n, guest)| !self.is_blocklisted(*n, guest)).collect();
+        for (_, guest) in &mut running {
+            guest.disks.retain(|disk| !self.is_deleted_with_server(disk));
+        }
+
+        running.retain(|(n, guest)| !guest.disks.is_empty() && !self.writers.is_fenced(*n, guest));
         self.writers.check(running.iter().cloned());
 
-        let unfenced = running.iter().filter(|(n, w)| !self.writers.fenced.contains(&(*n, w.uuid)));
-        let images: Vec<String> = unfenced.flat_map(|(_, w)| w.disks.iter().cloned()).collect();
+        let images: Vec<String> = running.iter().flat_map(|(_, w)| w.disks.iter().cloned()).collect();
         for image in &images {
             self.contents.write(image);
             if let Some(ledger) = &mut self.ledger {
@@ -741,16 +743,7 @@ impl World {
                     assert!(self.disks.contains_key(&disk.image), "{disk}: no such disk");
                 }
             }
-            DiskJob::Fence(images) => {
-                let images: Vec<String> = images.iter().map(ToString::to_string).collect();
-                self.fenced.extend(images.clone());
-                for (n, host) in self.hosts.iter().enumerate() {
-                    let machines = host.fake.machines().into_iter();
-                    let hit =
-                        machines.filter(|(_, m)| images.iter().any(|image| m.disks.contains_key(image)));
-                    self.writers.fenced.extend(hit.map(|(uuid, _)| (n, uuid)));
-                }
-            }
+            DiskJob::Fence(images) => self.fence_clients(images),
             DiskJob::Remove(names) => self.disks.retain(|name, _| !names.contains(name)),
         }
     }

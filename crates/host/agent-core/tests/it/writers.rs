@@ -13,15 +13,21 @@ pub struct Writers {
     last: BTreeMap<Uuid, Qemu>,
     /// Those that another has followed. Their memory no longer fits the disks.
     outdated: BTreeSet<(Uuid, Qemu)>,
-    /// Guests whose writes the storage refuses, each with its host.
-    pub fenced: BTreeSet<(usize, Uuid)>,
+    /// Those whose writes the storage refuses.
+    pub fenced_qemus: BTreeSet<Qemu>,
+    /// The guests of hosts that cannot be fenced, and that an operator has declared to be off.
+    pub vouched_for: BTreeSet<(usize, Uuid)>,
 }
 
 impl Writers {
-    /// Takes all guests that run now, each with its host.
+    pub fn is_fenced(&self, host: usize, guest: &Writer) -> bool {
+        self.fenced_qemus.contains(&(host, guest.process)) || self.vouched_for.contains(&(host, guest.uuid))
+    }
+
+    /// Takes all guests that can write now, each with its host.
     pub fn check(&mut self, running: impl Iterator<Item = (usize, Writer)>) {
         let mut writing = BTreeMap::new();
-        for (host, w) in running.filter(|(host, w)| !self.fenced.contains(&(*host, w.uuid))) {
+        for (host, w) in running {
             for disk in w.disks {
                 let other = writing.insert(disk.clone(), (host, w.uuid));
                 assert_eq!(other, None, "two writers: {} on host {host} shares {disk}", w.uuid);
@@ -43,5 +49,6 @@ impl Writers {
     pub fn forget(&mut self, host: usize) {
         self.last.retain(|_, qemu| qemu.0 != host);
         self.outdated.retain(|(_, qemu)| qemu.0 != host);
+        self.fenced_qemus.retain(|qemu| qemu.0 != host);
     }
 }
