@@ -114,6 +114,11 @@ impl Timing {
         self.election * 5
     }
 
+    /// How long a leader that has resigned stands for no election. Each of the others gets several attempts.
+    pub(crate) fn abstention(&self) -> Duration {
+        self.election * 5
+    }
+
     /// The lease as it is compared with a peer's.
     pub(crate) fn lease_us(&self) -> u64 {
         u64::try_from(self.lease.as_micros()).unwrap_or(u64::MAX)

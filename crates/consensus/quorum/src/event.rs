@@ -62,6 +62,9 @@ pub enum Event {
     Remove { name: String },
     /// A leader ends its term, and an election follows. Others ignore it.
     StepDown,
+    /// A leader ends its term, and leaves the next election to the others for some seconds. It still votes.
+    /// Others ignore it.
+    Resign,
 }
 
 /// One transaction of the shell. Everything in it becomes durable together, and transactions become durable

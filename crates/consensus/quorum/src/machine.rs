@@ -223,6 +223,7 @@ impl Quorum {
             Event::Add { id, name } => self.want_member(id, name),
             Event::Remove { name } => self.want_gone(name),
             Event::StepDown => self.step_down(),
+            Event::Resign => self.resign(),
         }
 
         self.settle();
@@ -323,6 +324,13 @@ impl Quorum {
 
             // The leases that it has given rest on its own vote, too. So it waits as after a restart.
             self.hear_leader_until();
+        }
+    }
+
+    fn resign(&mut self) {
+        if self.raw.raft.state == StateRole::Leader && !self.alone() {
+            self.step_down();
+            self.election_at = self.now.plus(self.cfg.timing.abstention());
         }
     }
 

@@ -217,6 +217,8 @@ pub enum Effect<C, E> {
     Expel(String),
     /// Take part in the quorum, or be silent to the other members.
     TakePart(bool),
+    /// Leave the lead to another member, and stay in the quorum.
+    Resign,
     /// An effect of this machine alone.
     Own(E),
 }

@@ -141,8 +141,6 @@ pub struct Cloud {
     /// Since the services were last asked for their jobs.
     changes: Changes,
     quorum: QuorumInfo,
-    /// Until then, by the timer's clock, this member stays out of the quorum.
-    resigned_until: Option<Duration>,
     readable: bool,
     commits: u64,
 }
@@ -186,7 +184,6 @@ impl Cloud {
             rebalancer: Rebalancer::default(),
             changes: Changes::default(),
             quorum: QuorumInfo::default(),
-            resigned_until: None,
             readable: false,
             commits: 0,
         }

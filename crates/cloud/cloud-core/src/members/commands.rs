@@ -181,7 +181,10 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Command::ReplaceSecret { ends_sessions } => secret::begin(ctx, state, ends_sessions)?,
         Command::ConfirmSecrets(member, version) => secret::confirm(&mut state.members, member, version),
         Command::Add { member, own } => add(&mut state.members, member, own)?,
-        Command::Remove(name) => state.members.begin_removal(view, &name)?,
+        Command::Remove(name) => {
+            super::storage::check_removal(state, &name)?;
+            state.members.begin_removal(view, &name)?;
+        }
         Command::ShareAddress(address) => share(&mut state.members, address)?,
         Command::RecordJobClient(client) => stale_clients = record(view, &mut state.members, client)?,
         Command::ForgetJobClients(addresses) => {

@@ -11,11 +11,14 @@ mod commands;
 pub mod ownership;
 pub mod pool_record;
 pub(crate) mod secret;
+mod storage;
 
 pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId, Replacement, owner_object};
 pub use cloud_state::secrets::{Secrets, Stage};
 pub(crate) use commands::SERVICE;
 pub use commands::{Command, Response, loads_request};
+
+pub(crate) use storage::lacks_storage;
 
 use cloud_identity::administrators::{self, AdminLogin, AdminReset};
 use cloud_state::State;

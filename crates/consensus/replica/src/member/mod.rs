@@ -479,6 +479,7 @@ impl<M: Machine> Member<M> {
             }
             Effect::Expel(name) => self.quorum_event(quorum::Event::Remove { name }),
             Effect::TakePart(yes) => self.take_part(yes),
+            Effect::Resign => self.quorum_event(quorum::Event::Resign),
             Effect::Own(e) => self.outputs.push(Output::Own(e)),
         }
     }

@@ -3,9 +3,11 @@
 use crate::evacuations::{runs_on, time, wait};
 use crate::faults::Fault;
 use crate::fences::address;
+use crate::members;
 use crate::migrations::{boot_with, copies, site, until};
 use crate::sim::add_member;
 use crate::world::World;
+use cloud_core::members::Command;
 use http_core::Method::{Delete, Get, Post};
 use libvirt_core::State::Running;
 use serde_json::{Value, json};
@@ -104,6 +106,35 @@ fn a_host_without_the_storage_is_named_and_stays_fenced_until_it_has_it_again() 
     wait(&mut w, 250);
     assert_eq!(w.fences.blocklist, [address(1)].into());
     await_return(&mut w, &id);
+}
+
+/// The second host is fenced, and its member leads. Only the first member runs beside it.
+fn two_members_with_a_fenced_leader() -> (World, String) {
+    let (mut w, id) = hyperconverged(8, 1);
+    w.inflict(1, Fault::NoStorage, LONG);
+    until(&mut w, runs_elsewhere(&id, 1));
+    w.command(|_| Command::Remove(members::name(2))).unwrap();
+    wait(&mut w, 10);
+
+    for _ in 0..20 {
+        if w.members.leader() == Some(1) {
+            return (w, id);
+        }
+
+        w.members.kill(0, Duration::from_secs(3));
+        until(&mut w, |w| w.members.leader().is_some());
+    }
+    panic!("the second member never leads");
+}
+
+#[test]
+fn two_members_lift_the_fence_of_their_leaders_host() {
+    let (mut w, id) = two_members_with_a_fenced_leader();
+    assert!(time(&mut w, |w| w.members.leader() == Some(0)) < 10);
+    assert!(w.command(|_| Command::Remove(members::name(0))).is_none());
+
+    await_return(&mut w, &id);
+    assert!(w.fences.blocklist.is_empty());
 }
 
 #[test]

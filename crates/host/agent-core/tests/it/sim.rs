@@ -681,7 +681,6 @@ impl Run {
         let mut was_right = false;
         for _ in 0..40 {
             self.w.run(75);
-            self.relieve_fenced_leader();
             let is_right = self.check().is_ok();
             if was_right && is_right {
                 return Ok(());
@@ -693,19 +692,6 @@ impl Run {
             self.print_servers();
         }
         self.check().and(Err("it does not come to rest".into()))
-    }
-
-    /// A leader on a fenced host resigns only if the others can elect one without it. So where the operator
-    /// has left fewer than three members, another must join.
-    fn relieve_fenced_leader(&mut self) {
-        let is_fenced = self.w.members.leader().is_some_and(|leader| self.w.lacks_storage(leader));
-        let Some(state) = self.w.state().filter(|_| is_fenced) else { return };
-
-        let is_member = |slot: &usize| state.members.members.get(&members::name(*slot)).is_some();
-        let (present, absent): (Vec<usize>, Vec<usize>) = (0..SLOTS).partition(is_member);
-        if let (..3, Some(slot)) = (present.len(), absent.last()) {
-            add_member(&mut self.w, *slot);
-        }
     }
 
     fn print_servers(&self) {
