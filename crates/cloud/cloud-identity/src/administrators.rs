@@ -2,8 +2,8 @@
 
 use crate::bootstrap::{id, project};
 use cloud_state::identity::{
-    Actor, Assignment, AssignmentTarget, Extra, MULTI_FACTOR_ENABLED, MembersBy, PasswordState, Project,
-    ProjectsBy, Role, RolesBy, Tables, User, UsersBy, micros,
+    Actor, Assignment, AssignmentTarget, CredentialsBy, Extra, MULTI_FACTOR_ENABLED, MembersBy,
+    PasswordState, Project, ProjectsBy, Role, RolesBy, Tables, User, UsersBy, micros,
 };
 use cloud_state::rights::RoleOptions;
 use cloud_state::{Ctx, State};
@@ -107,6 +107,30 @@ pub fn check_one_remains(ctx: &Ctx<'_>, before: &Tables, after: &Tables) -> Resu
     Err(Fault::conflict(format!(
         "This would lock the last administrator out. First give another user the role admin in the project {}.",
         options.admin_project
+    )))
+}
+
+/// Refuses a request that would end the backups: one that deletes, disables or renames the steward's user, or
+/// takes its role or project away. A steward without its credential is retired, and not protected.
+pub fn check_steward_remains(ctx: &Ctx<'_>, before: &Tables, after: &Tables) -> Result<(), Fault> {
+    let Some(steward) = before.users.by(UsersBy::Name(DEFAULT_DOMAIN, STEWARD)).next() else { return Ok(()) };
+    let Some(credential) = before.credentials.by(CredentialsBy::Name(&steward.id, STEWARD)).next() else {
+        return Ok(());
+    };
+
+    let project = AssignmentTarget::Project(credential.project.clone());
+    let is_administrator = |all: &Tables| {
+        all.active_user(&steward.id).is_some_and(|user| user.name == STEWARD)
+            && rules_cloud(all, &ctx.local.options.roles, &credential.project)
+            && admin_role(all).is_some_and(|role| all.roles_at(&steward.id, &project).contains(&role.id))
+    };
+    if is_administrator(after) || !is_administrator(before) {
+        return Ok(());
+    }
+
+    Err(Fault::conflict(format!(
+        "This would lock out the user {STEWARD}, which makes the cloud's backups. To end them on purpose, first \
+         delete its application credential {STEWARD}."
     )))
 }
 

@@ -268,6 +268,12 @@ impl Cloud {
 
                 if is_kept && service.kind == identity::SERVICE.kind {
                     identity::administrators::check_one_remains(&ctx, &self.next.identity, &next.identity)?;
+                    identity::administrators::check_steward_remains(
+                        &ctx,
+                        &self.next.identity,
+                        &next.identity,
+                    )?;
+                    identity::project_data::check_none_orphaned(&self.next, &next)?;
                 }
 
                 if let Err(Halt::Pending(topic)) = reply {

@@ -10,6 +10,7 @@ mod compute;
 mod conditions;
 mod cost;
 mod delegation;
+mod deletions;
 mod ec2_signatures;
 mod ec2_tokens;
 mod empty_fields;

@@ -149,7 +149,7 @@ fn a_group_holds_its_volumes_and_snapshots_and_takes_them_along() {
 
 #[test]
 fn a_project_has_its_default_type_until_it_is_deleted() {
-    let mut s = Scene::default();
+    let mut s = crate::deletions::without_strangers_data();
     for project in ["$project", "^project"] {
         let line =
             format!(r#"PUT /volume/v3/default-types/{project} {{"default_type":{{"volume_type":"luks"}}}}"#);
