@@ -20,6 +20,8 @@ from round_trip.judge import Result, judge
 from round_trip.site import STORE, Site
 
 UEFI = {"hw_firmware_type": "uefi", "hw_machine_type": "q35", "hw_tpm_version": "2.0"}
+# As large as the state of a TPM whose memory is full.
+FULL_TPM = "saved" * 40_000
 
 
 @pytest.fixture(scope="module")
@@ -217,6 +219,7 @@ def test_only_an_administrator_reads_or_sets_a_machine_and_never_a_running_one(s
     project.user.act(server, "os-stop", "SHUTOFF")
     assert project.user.ask("GET", path)[0] == 403
     assert project.user.ask("PUT", path, machine)[0] == 403
+    assert project.user.ask("PUT", path, {"record": {"tpm_state": FULL_TPM}})[0] == 403
     assert site.admin.ask("PUT", path, {"record": machine["record"] | {"hardware": {"hw_unknown": "1"}}})[0] == 400
 
 
@@ -248,7 +251,7 @@ def restored_in_place(project):
     """A server that was rebuilt after its backup, and is restored. Gives it, and the command that undoes that."""
     server = project.server(imageRef=project.image(**UEFI))
     write(f"vms/{server}_disk", 1)
-    project.set_tpm(server, "saved")
+    project.set_tpm(server, FULL_TPM)
     backup = project.save("server", server)
 
     rebuild = {"rebuild": {"imageRef": project.image(hw_tpm_version="2.0")}}
@@ -269,11 +272,11 @@ def test_a_restore_in_place_brings_the_firmware_and_the_tpm_back_and_so_does_its
         assert base64.b64decode(on_host["tpm_state"]) == tpm
 
     server, undo = restored_in_place
-    assert_is(1, "uefi", b"saved")
+    assert_is(1, "uefi", FULL_TPM.encode())
     redo = loligo(*undo).split()[-4:]
     assert_is(2, "bios", b"later")
     loligo(*redo)
-    assert_is(1, "uefi", b"saved")
+    assert_is(1, "uefi", FULL_TPM.encode())
 
 
 @pytest.mark.long

@@ -52,6 +52,7 @@ pub use operator::metrics::GAUGES;
 pub use pci::offers::{PciCommand, PciListing, PciStatus, PciTerms};
 pub use resources::public_keys;
 pub use servers::adopt;
+pub use snapshots::guest_state::follow_snapshots;
 pub use versions::Alias;
 
 use actions::tasks;

@@ -252,6 +252,17 @@ impl Cloud {
         }
     }
 
+    /// Sends a TPM's state or UEFI variables. One that is too large must not hold up the heartbeats.
+    pub async fn post_guest_state(&self, path: &str, report: &Value) -> anyhow::Result<()> {
+        match self.send("POST", path, report.to_string().into()).await? {
+            (413, _) => {
+                tracing::warn!("the cloud refuses {path} of server {} as too large", report["server"])
+            }
+            answer => drop(Cloud::body(answer)?),
+        }
+        Ok(())
+    }
+
     /// False if the server has a password already.
     pub async fn post_password(&self, posted: &PostedPassword) -> anyhow::Result<bool> {
         match self.send("POST", "/password", serde_json::to_vec(posted)?.into()).await? {

@@ -273,7 +273,7 @@ pub async fn report_loop(
         for (server, state) in tpms {
             let report = TpmReport { server, state };
             cloud
-                .post("/tpm", &serde_json::to_value(&report)?)
+                .post_guest_state("/tpm", &serde_json::to_value(&report)?)
                 .await
                 .context("a TPM's state was not reported")?;
             pending.send_modify(|pending| {
@@ -285,7 +285,7 @@ pub async fn report_loop(
         for (server, variables) in uefi {
             let report = UefiReport { server, variables };
             cloud
-                .post("/uefi", &serde_json::to_value(&report)?)
+                .post_guest_state("/uefi", &serde_json::to_value(&report)?)
                 .await
                 .context("UEFI variables were not reported")?;
             pending.send_modify(|pending| {

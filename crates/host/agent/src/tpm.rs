@@ -19,8 +19,8 @@ use uuid::Uuid;
 
 /// The files are read so often.
 const PERIOD: Duration = Duration::from_secs(1);
-/// A report must fit a request's body. A TPM with BitLocker's keys has a tenth of it.
-const BYTES_MAX: usize = 80 << 10;
+/// A report must fit a request's body. libtpms has less than a fifth of this as its whole memory.
+const BYTES_MAX: usize = 1 << 20;
 /// What one guest may write into the cloud's log.
 const BYTES_A_SECOND: usize = 16 << 10;
 
@@ -157,6 +157,17 @@ mod tests {
         tpms.all.insert(ID, Tpm { stored: Some(Credential(STANDARD.encode(stored))), due: Duration::ZERO });
         let file = tpms.file(ID).unwrap();
         (tpms, file)
+    }
+
+    #[test]
+    fn a_tpm_that_is_full_is_reported() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut tpms, file) = host(dir.path(), b"cloud");
+        tpms.before(PERIOD, &VirtCommand::Start(ID)).unwrap();
+
+        let state = vec![7; 200 << 10];
+        fs::write(&file, &state).unwrap();
+        assert!(tpms.poll(PERIOD)[&ID.to_string()].0 == STANDARD.encode(&state));
     }
 
     #[test]

@@ -23,10 +23,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The files are read so often. That also bounds what one guest writes into the cloud's log.
+/// The files are read so often.
 const PERIOD: Duration = Duration::from_secs(5);
-/// A report must fit a request's body.
-const COMPRESSED_MAX: usize = 80 << 10;
+/// What one guest may write into the cloud's log in a period.
+const BYTES_A_PERIOD: usize = 112 << 10;
+/// A report must fit a request's body. OVMF's whole file is smaller.
+const COMPRESSED_MAX: usize = 1 << 20;
 /// OVMF's file has 528 KiB.
 const FILE_MAX: usize = 16 << 20;
 const COMPRESSION_LEVEL: u8 = 6;
@@ -143,6 +145,7 @@ impl UefiStores {
         if let Some((_, Some(packed))) = &store.last
             && store.stored.as_ref() != Some(packed)
         {
+            store.due += PERIOD * u32::try_from(packed.0.len() / BYTES_A_PERIOD).unwrap_or(0);
             self.reports.insert(id.to_string(), packed.clone());
         }
     }

@@ -80,12 +80,12 @@ request! {
     /// An agent's `POST /agents/{host}/tpm`, as `host_state::TpmReport`.
     pub struct ReportTpm: Closed {
         server: Text<1, 255>,
-        state: Text<1, { 1 << 17 }>,
+        state: Text<1, { 1 << 21 }>,
     }
     /// An agent's `POST /agents/{host}/uefi`, as `host_state::UefiReport`.
     pub struct ReportUefi: Closed {
         server: Text<1, 255>,
-        variables: Text<1, { 1 << 17 }>,
+        variables: Text<1, { 1 << 21 }>,
     }
     /// An agent's `POST /agents/{host}/load`, as `host_state::usage::HostLoad`.
     pub struct ReportLoad: Open {

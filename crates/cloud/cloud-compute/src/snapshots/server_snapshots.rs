@@ -2,8 +2,8 @@
 //!
 //! Each change begins a task of the server. `snapshot_steps` leads it to its end.
 
-use super::restores;
 use super::snapshot_disks::{self, id_of, snapshots_of};
+use super::{guest_state, restores};
 use crate::actions::action_steps::{begin, check};
 use crate::actions::tasks::{self, Steps};
 use crate::common::{check_lock, find};
@@ -365,6 +365,17 @@ pub fn roll_back(ctx: &Ctx<'_>, state: &mut State, request: api::Rollback) -> Be
         // This step also gives up a suspended guest's memory, which would not fit the disks.
         all_steps.push((TaskState::PoweringOff, Step::Host(Power::Off)));
     }
+
+    if request.start {
+        other_services::check_volumes_settled(state, &server)?;
+    }
+
+    snapshot.held = hold_disks(state, ctx.now.into(), &server, &snapshot, &request.exclude)?;
+    let removes_domain =
+        server.host.is_some() && guest_state::to_restore(state, &server, &snapshot).is_some();
+    if removes_domain {
+        all_steps.push((TaskState::RollingBack, Step::Host(Power::Gone)));
+    }
     all_steps.extend(steps(TaskState::RollingBack, &snapshot, &[Prepare, Apply, CleanUp]));
 
     let mut then = if server.host.is_some() { VmState::Stopped } else { server.vm_state };
@@ -372,12 +383,12 @@ pub fn roll_back(ctx: &Ctx<'_>, state: &mut State, request: api::Rollback) -> Be
         if server.host.is_none() {
             return Err(Fault::conflict("A shelved server cannot be started. Unshelve it afterwards.").into());
         }
-        other_services::check_volumes_settled(state, &server)?;
         all_steps.push((TaskState::PoweringOn, Step::Host(Power::Running)));
         then = VmState::Active;
+    } else if removes_domain {
+        all_steps.push((TaskState::RollingBack, Step::Host(Power::Off)));
     }
 
-    snapshot.held = hold_disks(state, ctx.now.into(), &server, &snapshot, &request.exclude)?;
     snapshot.status = ServerSnapshotStatus::RollingBack;
     snapshot.why = None;
     let response = api::ServerSnapshotResponse { snapshot: view(state, &server, &snapshot) };

@@ -4,7 +4,7 @@
 //! snapshot's content, or all have their former content again. Meanwhile the task refuses every action that
 //! could start the guest, and the volumes are held.
 
-use super::{frozen_image_steps, snapshot_disks};
+use super::{frozen_image_steps, guest_state, snapshot_disks};
 use crate::actions::tasks;
 use crate::hardware;
 use crate::servers::history;
@@ -14,7 +14,7 @@ use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use cloud_state::volume::SnapshotStage::{self, Apply, CleanUp, Freeze, Prepare, Remove, Take, Thaw, Undo};
 use cloud_state::volume::{ServerSnapshot, ServerSnapshotStatus, Status};
 use cloud_state::{Owned, State, Timestamp};
-use host_state::QuestionKind;
+use host_state::{Power, QuestionKind};
 use http_core::Fault;
 use std::time::Duration;
 use types::Utime;
@@ -87,6 +87,9 @@ fn turn_back(server: &mut Server, snapshot: &ServerSnapshot, stages: &[SnapshotS
 
     task.steps.truncate(1);
     task.steps.extend(stages.iter().map(|stage| (TaskState::RollingBack, step(stage))));
+    if server.host.is_some() && server.desired.power == Power::Gone {
+        task.steps.push((TaskState::RollingBack, Step::Host(Power::Off)));
+    }
     if task.then == Some(VmState::Active) {
         task.then = Some(VmState::Stopped);
     }
@@ -125,6 +128,10 @@ pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutco
             // The disks are whole. The next rollback removes an undo snapshot that is left.
             _ => {}
         }
+    } else if stage == Take {
+        guest_state::save(state, &server, &snapshot);
+    } else if stage == Apply {
+        guest_state::restore(state, &server, &snapshot);
     }
 
     advance(state, now, server, snapshot);

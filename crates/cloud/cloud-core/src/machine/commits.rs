@@ -30,6 +30,7 @@ impl Cloud {
         }
 
         compute::follow_logins(&mut self.next);
+        compute::follow_snapshots(&mut self.next);
         volume::exports::follow(&mut self.next.volume);
         volume::follow_groups(&mut self.next);
         cloud_secret::follow_projects(&mut self.next);

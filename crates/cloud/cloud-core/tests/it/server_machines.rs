@@ -344,6 +344,46 @@ fn a_clone_has_its_sources_tpm_only_on_request() {
     }
 }
 
+fn report_guest_state(scene: &mut Scene, text: &str) {
+    for (path, field) in [("tpm", "state"), ("uefi", "variables")] {
+        let report = json!({"server": "$office", field: text});
+        scene.play("admin", &format!("POST /compute/agents/node/{path} {report}"), "");
+    }
+}
+
+fn guest_state(scene: &Scene) -> [&str; 2] {
+    let all = &scene.state().compute;
+    let id = &scene.names["$office"];
+    [&all.tpms.get(id).unwrap().state.0, &all.uefi_variables.get(id).unwrap().variables.0]
+}
+
+#[test]
+fn a_rollback_restores_the_tpm_and_the_uefi_variables_of_its_snapshot() {
+    const SNAPSHOTS: &str = "/compute/servers/$office/snapshots";
+    let mut scene = office();
+    let full = "A".repeat(300 << 10);
+    report_guest_state(&mut scene, &full);
+    scene.play("member", &format!(r#"POST {SNAPSHOTS} {{"snapshot":{{"name":"k"}}}} => before"#), "$");
+    settle(&mut scene);
+    report_guest_state(&mut scene, "cleared");
+
+    // The host's own files would win, so no disk changes before the host has removed them.
+    scene.play("member", &format!(r#"POST {SERVERS}/$office/action {{"os-stop":null}}"#), "");
+    scene.has_agent = false;
+    scene.disk_jobs.clear();
+    ok(&mut scene, &format!("POST {SNAPSHOTS}/$before/rollback {{}}"));
+    let server = scene.state().compute.servers.get(&scene.names["$office"]).unwrap();
+    assert_eq!((server.desired.power, scene.disk_jobs.len()), (host_state::Power::Gone, 0));
+
+    scene.has_agent = true;
+    settle(&mut scene);
+    assert_eq!(state(&mut scene, "$office"), json!(["SHUTOFF", null]));
+    assert!(guest_state(&scene) == [&full, &full]);
+
+    ok(&mut scene, &format!("DELETE {SNAPSHOTS}/$before"));
+    assert!(scene.state().compute.snapshot_guest_states.is_empty());
+}
+
 #[test]
 fn a_clone_that_is_refused_leaves_nothing() {
     let mut scene = Scene::default();

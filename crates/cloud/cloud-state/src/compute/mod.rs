@@ -20,6 +20,7 @@ mod pci_claims;
 mod rebalancing;
 mod rows;
 mod server;
+mod snapshot_guest_state;
 mod tls;
 mod unchecked;
 
@@ -40,5 +41,6 @@ pub use pci::*;
 pub use rebalancing::*;
 pub use rows::*;
 pub use server::*;
+pub use snapshot_guest_state::*;
 pub use tls::{AcmeCertificate, OtherCas, TlsSettings};
 pub use unchecked::*;

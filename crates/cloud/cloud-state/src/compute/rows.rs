@@ -64,6 +64,8 @@ crate::table::tables! {
         tpms: TpmState,
         /// What their firmware keeps.
         uefi_variables: UefiVariables,
+        /// What their snapshots keep of both.
+        snapshot_guest_states: super::snapshot_guest_state::SnapshotGuestState,
         /// What opens the memory of suspended ones.
         memory_keys: MemoryKey,
         /// Records of all services whose import is not committed.
