@@ -25,6 +25,8 @@ use std::time::Duration;
 
 /// Before an image's name in the key of its job. So its removal waits for the end of the job that makes it.
 const JOB_PREFIX: &str = "image/";
+/// Before a new image's name in the key of the job that reads the mark beside it.
+const TARGET_MARK_PREFIX: &str = "target-mark/";
 /// A move ends after so many attempts that have failed on a host.
 const FAILURES_MAX: u32 = 3;
 /// It ends when the cloud's own work for it has failed for so long.
@@ -304,6 +306,8 @@ fn follow(state: &mut State, now: Timestamp, volume: &str) -> Option<Move> {
         MovePhase::Pending => server.map_or_else(|| is_reserved(state, volume), is_busy),
         MovePhase::Quiescing(at) => number == Some(*at),
         MovePhase::Copying(at) => number == *at,
+        // The refusal of the mark ends the wait for the host's fence in the target's cluster.
+        MovePhase::OnHost(host, _) if m.mark.is_some() && state.compute.is_fenced(host) => false,
         MovePhase::Preparing { host, .. } | MovePhase::OnHost(host, _) => {
             server.is_some_and(|s| s.host.as_ref() == Some(host))
         }
@@ -400,6 +404,17 @@ fn desired_job(all: &Tables, m: &Move) -> Option<VolumeJob> {
     })
 }
 
+/// Reads the mark beside the new image, which decides the move even if the old image's cluster is lost.
+fn target_mark_job(all: &Tables, m: &Move) -> Option<Job> {
+    let target = target(all, m)?;
+    if m.mark.is_none() || all.location(&m.volume)?.cluster() == target.cluster() {
+        return None;
+    }
+
+    let spec = VolumeJob::AwaitPivot { to: target.to_string(), volume: target };
+    Some(Job { key: format!("{TARGET_MARK_PREFIX}{}", m.image), spec: jobs::JobSpec::Volume(spec) })
+}
+
 /// The work in Ceph that moves want.
 pub(crate) fn jobs(all: &Tables) -> impl Iterator<Item = Job> {
     let copies = all.moves.iter().filter_map(|m| Some((&m.image, desired_job(all, m)?)));
@@ -408,11 +423,21 @@ pub(crate) fn jobs(all: &Tables) -> impl Iterator<Item = Job> {
         Some((&d.image, VolumeJob::Delete { volume }))
     });
     let job = |(image, spec)| Job { key: format!("{JOB_PREFIX}{image}"), spec: jobs::JobSpec::Volume(spec) };
-    copies.chain(removals).map(job)
+    copies.chain(removals).map(job).chain(all.moves.iter().filter_map(|m| target_mark_job(all, m)))
 }
 
 /// Takes the result of one of them.
 pub(crate) fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutcome) {
+    if let Some(image) = job.key.strip_prefix(TARGET_MARK_PREFIX)
+        && *outcome == JobOutcome::Pivoted
+    {
+        let marked = state.volume.moves.iter().find(|m| m.image == image && m.mark.is_some()).cloned();
+        if let Some(m) = marked {
+            complete(state, now, m);
+        }
+        return;
+    }
+
     let (jobs::JobSpec::Volume(done), Some(image)) = (&job.spec, job.key.strip_prefix(JOB_PREFIX)) else {
         return;
     };

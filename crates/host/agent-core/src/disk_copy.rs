@@ -27,6 +27,19 @@ pub struct PivotMark {
     pub source: Option<DiskSource>,
     /// The new pool and image.
     pub to: String,
+    /// The way to that image.
+    pub to_source: Option<DiskSource>,
+}
+
+impl PivotMark {
+    /// True if one image can be lost without the other. The new image then gets the mark, too, and first.
+    pub fn crosses_clusters(&self) -> bool {
+        let monitors = |source: &Option<DiskSource>| match source {
+            Some(DiskSource::Rbd(rbd)) => rbd.cluster.as_ref().map(|cluster| cluster.monitors.clone()),
+            Some(DiskSource::Iscsi(_)) | None => None,
+        };
+        monitors(&self.source) != monitors(&self.to_source)
+    }
 }
 
 /// How far the mark of a pivot is.
@@ -209,6 +222,7 @@ impl Copies {
             from: copy.from.clone(),
             source: copy.from_source.clone(),
             to: copy.to.image.clone(),
+            to_source: copy.to.source.clone(),
         })
     }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// For the login and the write together.
+/// For the logins and the writes together.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The marks that are on their way.
@@ -23,9 +23,24 @@ pub struct PivotMarks {
     tasks: JoinSet<(Ticket, bool)>,
 }
 
-/// It logs in as the guest did for the old image. The host's own key may not reach that pool.
+/// Only the mark beside the old image lets the guest go on. So the new image has its own before any write.
 async fn store(ceph_conf: &Path, own_monitors: &[(String, u16)], mark: &PivotMark) -> anyhow::Result<()> {
-    let (conf, monitors) = match &mark.source {
+    let xattr = mark_xattr(&mark.to);
+    if mark.crosses_clusters() {
+        store_beside(ceph_conf, own_monitors, &mark.to, mark.to_source.as_ref(), &xattr).await?;
+    }
+    store_beside(ceph_conf, own_monitors, &mark.from, mark.source.as_ref(), &xattr).await
+}
+
+/// It logs in as the guest does for that image. The host's own key may not reach its pool.
+async fn store_beside(
+    ceph_conf: &Path,
+    own_monitors: &[(String, u16)],
+    image: &str,
+    source: Option<&DiskSource>,
+    xattr: &[u8],
+) -> anyhow::Result<()> {
+    let (conf, monitors) = match source {
         None => (key::conf(ceph_conf)?, own_monitors),
         Some(DiskSource::Rbd(rbd)) => {
             let conf = rados::Conf::new(&format!("client.{}", rbd.user), "ceph")?;
@@ -39,10 +54,9 @@ async fn store(ceph_conf: &Path, own_monitors: &[(String, u16)], mark: &PivotMar
     };
     let client = record::connect(conf, monitors).await??;
 
-    let (pool, image) = mark.from.split_once('/').context("the image has no pool")?;
+    let (pool, image) = image.split_once('/').context("the image has no pool")?;
     let pool = Pool { flags: OsdFlags::FULL_TRY, ..Pool::open(client, pool).await? };
-    let xattr = mark_xattr(&mark.to);
-    let write = Op::write().assert_exists().cmp_xattr(&xattr, Cmp::Ne, REFUSED).set_xattr(&xattr, PIVOTED);
+    let write = Op::write().assert_exists().cmp_xattr(xattr, Cmp::Ne, REFUSED).set_xattr(xattr, PIVOTED);
     pool.operate(format!("rbd_id.{image}"), write).await?;
     Ok(())
 }

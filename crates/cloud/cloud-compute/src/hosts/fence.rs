@@ -204,9 +204,26 @@ fn release(state: &mut State, host: &str, now: Timestamp) {
     }
 }
 
+/// A server no longer waits for a cluster in which it has no image, as after a volume's move. True if one has
+/// stopped waiting.
+fn end_needless_waits(state: &State, fence: &mut Fence) -> bool {
+    let mut has_ended = false;
+    for (fsid, cluster) in &mut fence.clusters {
+        let before = cluster.waiting.len();
+        cluster.waiting.retain(|server| other_clusters(state, server).contains(fsid));
+        has_ended |= cluster.waiting.len() < before;
+    }
+    has_ended
+}
+
 /// Takes a fence that can no longer be called off a step further. Gives the time that it must still drain.
-pub fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) -> Duration {
+pub fn follow(state: &mut State, mut fence: Fence, is_back: bool, now: Timestamp) -> Duration {
     let host = fence.host.clone();
+    if end_needless_waits(state, &mut fence) {
+        save(state, fence.clone());
+        release(state, &host, now);
+    }
+
     let is_clean = is_back && !has_leftovers(&state.compute, &host);
     let has_entries = fence.target(&None).is_some_and(|target| !target.entries().is_empty());
     let drain = if has_entries { DRAIN } else { Duration::ZERO };

@@ -4,7 +4,7 @@ use crate::world::{STEP, World};
 use agent_core::{Agent, PivotMark};
 use cloud_core::jobs::JobOutcome;
 use libvirt_core::Ticket;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A mark that an agent has sent. It arrives even if that agent dies.
@@ -21,6 +21,8 @@ struct Sent {
 pub struct Marks {
     /// By the new images: true for a host's mark, and false for the cloud's refusal.
     stored: BTreeMap<String, bool>,
+    /// The new images that have the mark themselves.
+    beside_targets: BTreeSet<String>,
     sent: Vec<Sent>,
     /// The hosts' marks stay on their way.
     pub are_held: bool,
@@ -38,8 +40,10 @@ impl Marks {
         [true, false].map(|kind| self.stored.values().filter(|stored| **stored == kind).count())
     }
 
-    pub fn look(&self, to: &str) -> JobOutcome {
-        if self.has_pivoted(to) { JobOutcome::Pivoted } else { JobOutcome::Later(Duration::from_secs(1)) }
+    /// Reads the mark that lies beside one of the two images.
+    pub fn look(&self, beside: &str, to: &str) -> JobOutcome {
+        let is_marked = if beside == to { self.beside_targets.contains(to) } else { self.has_pivoted(to) };
+        if is_marked { JobOutcome::Pivoted } else { JobOutcome::Later(Duration::from_secs(1)) }
     }
 
     pub fn refuse(&mut self, to: &str) -> JobOutcome {
@@ -69,6 +73,10 @@ impl World {
 
         let has_arrived = |sent: &mut Sent| sent.host == host && sent.arrives <= now;
         for sent in self.marks.sent.extract_if(.., has_arrived).collect::<Vec<_>>() {
+            if sent.mark.crosses_clusters() {
+                self.marks.beside_targets.insert(sent.mark.to.clone());
+            }
+
             let is_stored = self.contents.exists(&sent.mark.from)
                 && *self.marks.stored.entry(sent.mark.to).or_insert(true);
             let is_answered = !self.rng.chance(self.clumsy);

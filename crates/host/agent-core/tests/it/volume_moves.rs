@@ -1,11 +1,11 @@
 //! Volumes that move to other backends, one scenario at a time. `contents.rs` watches their writes.
 
-use crate::evacuations::force_down;
+use crate::evacuations::{force_down, runs_on};
 use crate::migrations::{act, boot, copies, site, until};
 use crate::servers::{id_of, settle, volume_root};
 use crate::world::World;
 use cloud_core::members::Command;
-use cloud_core::storage::{Account, Backend, CephPool, Owner};
+use cloud_core::storage::{Account, Backend, CephPool, Cluster, Owner};
 use cloud_core::volume::settings::{Change, Update};
 use host_state::disk_copy::Phase;
 use host_state::source::Credential;
@@ -493,6 +493,53 @@ fn the_guest_of_a_deleted_server_loses_the_new_image_too() {
 
     s.until("status", "available");
     assert!(s.w.fenced.iter().any(|image| image.starts_with("fast/")));
+}
+
+/// Adds the backend and type `far`, whose pool is in another cluster.
+fn add_far_backend(s: &mut Scene, pool: &str) {
+    let account = Account { cluster: Some("far".into()), user: "far".into() };
+    let cluster = Cluster { monitors: vec![("192.0.2.200".into(), 6789)], ..Cluster::default() };
+    let pool = CephPool { account: account.clone(), name: pool.into() };
+    let update = Box::new(Update {
+        backends: vec![Backend::new("far", pool, Owner::Command)],
+        clusters: [("far".into(), cluster)].into(),
+        keys: vec![(account, Credential("a2V5".into()))],
+        ..Update::default()
+    });
+    s.w.command(|_| Command::Storage(Change::Update(update.clone()))).unwrap();
+
+    let volume_type = json!({"name": "far", "extra_specs": {"volume_backend_name": "far"}});
+    s.w.ok(Post, &format!("{}/types", s.root), json!({"volume_type": volume_type}));
+}
+
+#[test]
+fn a_server_restarts_on_the_new_image_when_its_host_and_the_old_images_cluster_are_lost() {
+    let mut s = Scene::attached();
+    add_far_backend(&mut s, "far");
+    s.action(retype("far"));
+    s.ends("success", "far");
+
+    s.action(retype("fast"));
+    s.until_resumed_without_cloud();
+    s.w.power_cut(0);
+    s.w.fences.is_other_silent = true;
+    s.restart_cloud_without_storage();
+
+    until(&mut s.w, runs_on(&s.server, 1));
+    s.ends("success", "fast");
+}
+
+#[test]
+fn a_server_restarts_on_the_old_image_when_its_host_and_the_new_images_cluster_are_lost() {
+    let mut s = Scene::attached();
+    add_far_backend(&mut s, "fast");
+    s.action(retype("far"));
+    s.until_pivot();
+    s.w.power_cut(0);
+    s.w.fences.is_other_silent = true;
+
+    until(&mut s.w, runs_on(&s.server, 1));
+    assert!(s.w.domains(1)[&s.server].disks.contains_key(&format!("volumes/volume-{}", s.volume)));
 }
 
 #[test]

@@ -660,6 +660,13 @@ impl World {
             {
                 return JobOutcome::Failed { why: "it is open".into(), again: true };
             }
+            Job::Volume(
+                volume::VolumeJob::AwaitPivot { volume: image, .. }
+                | volume::VolumeJob::RefusePivot { volume: image, .. }
+                | volume::VolumeJob::Copy { to: image, .. },
+            ) if image.cluster().is_some() && self.fences.is_other_silent => {
+                return JobOutcome::Failed { why: "its cluster does not answer".into(), again: true };
+            }
             Job::Disks(job) => self.work_on(job),
             Job::Fence(job) => return self.fence(job),
             Job::Volume(volume::VolumeJob::Sweep) => return JobOutcome::Later(Duration::from_secs(300)),
@@ -687,7 +694,9 @@ impl World {
                 self.volumes.insert(volume_id(to).to_owned(), size);
                 self.contents.end_copy(to.to_string());
             }
-            Job::Volume(volume::VolumeJob::AwaitPivot { to, .. }) => return self.marks.look(to),
+            Job::Volume(volume::VolumeJob::AwaitPivot { volume, to }) => {
+                return self.marks.look(&volume.to_string(), to);
+            }
             Job::Volume(volume::VolumeJob::RefusePivot { to, .. }) => return self.marks.refuse(to),
             Job::Volume(volume::VolumeJob::Extend { volume, size, .. }) => {
                 let Some(gib) = self.volumes.get_mut(volume_id(volume)) else {
