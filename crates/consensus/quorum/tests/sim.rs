@@ -190,6 +190,27 @@ fn a_store_that_was_lost_under_its_old_identity_is_noticed() {
     assert!(what.contains("this store lost entries"), "{what}");
 }
 
+#[test]
+fn a_store_that_goes_back_is_replaced_or_catches_up() {
+    let mut replaced = 0;
+    for seed in testkit::seeds(0..6) {
+        let mut w = World::new(seed, 3, Planted::None, testkit::is_replay());
+        w.no_faults = true;
+        w.run(4 * SEC);
+
+        let slot = seed as usize % 3;
+        w.nodes[slot].copy = Some(w.nodes[slot].disk.clone());
+        w.run(6 * SEC);
+        w.take_a_store_back(slot, SEC);
+
+        let before = w.checks.writes;
+        w.run(40 * SEC);
+        assert_eq!((w.checks.failure.take(), w.unwell(before)), (None, None), "seed {seed}");
+        replaced += w.checks.replaced;
+    }
+    assert!(replaced > 0 || testkit::is_replay());
+}
+
 /// Milliseconds of virtual time without an acknowledged write after `harm` was done to the leader of three.
 fn outage_ms(seed: u64, harm: fn(&mut World, usize)) -> u64 {
     let mut w = World::new(seed, 3, Planted::None, false);

@@ -50,6 +50,8 @@ pub struct Checks {
     pub follower_reads: u64,
     pub installs: u64,
     pub writes: u64,
+    /// Stores that were replaced because they had gone back.
+    pub replaced: u64,
     pub failure: Option<String>,
 }
 

@@ -12,7 +12,7 @@ impl World {
         let n = self.nodes.len() as u64;
         let slot = self.rng.below(n) as usize;
         let lasts = self.rng.range(100 * MS, 4 * SEC);
-        match self.rng.below(13) {
+        match self.rng.below(15) {
             0 | 1 => self.crash_for(slot, lasts),
             2 => {
                 // The leader, as often as everybody else together.
@@ -63,8 +63,12 @@ impl World {
             }
             10 => self.change_members(),
             11 => self.grow_an_island(),
+            12 | 13 => self.take_a_store_back(slot, lasts),
             _ => self.lose_a_store(slot, lasts),
         }
+
+        let node = &mut self.nodes[slot];
+        node.copy.get_or_insert_with(|| node.disk.clone());
 
         let after = self.rng.range(200 * MS, 3 * SEC);
         self.push_fault(after);
@@ -157,6 +161,26 @@ impl World {
         }
     }
 
+    /// The member restarts on an old copy of its store, under the same identity.
+    pub fn take_a_store_back(&mut self, slot: usize, lasts: u64) {
+        let members = self.nodes[slot].q.as_ref().map(|q| q.members()).unwrap_or_default();
+        if !self.whole() || members.len() < 3 {
+            return;
+        }
+
+        self.crash_for(slot, lasts);
+        let last = self.nodes[slot].disk.last_index();
+        let mut of_members = self.nodes.iter().filter(|n| members.iter().any(|m| m.id == n.id));
+        if of_members.all(|n| n.disk.last_index() >= last)
+            && let Some(copy) = self.nodes[slot].copy.take()
+        {
+            self.note(|| format!("the store of {slot} goes back from {last} to {}", copy.last_index()));
+            self.nodes[slot].disk = copy;
+            self.nodes[slot].lost_up_to = Some(last);
+            self.wiped = Some(slot);
+        }
+    }
+
     pub fn undo(&mut self, what: u64) {
         match what {
             1 => {
@@ -181,7 +205,8 @@ impl World {
         let back = self.nodes.iter().any(|n| {
             n.leads && n.q.as_ref().is_some_and(|q| q.members().iter().any(|m| m.id == id && m.voter))
         });
-        if back {
+        let node = &self.nodes[slot];
+        if back && node.lost_up_to.is_none_or(|last| node.disk.last_index() > last) {
             self.wiped = None;
         }
     }

@@ -3,7 +3,9 @@
 //! Faults modelled: messages late, lost, doubled, out of order; partitions, also one-way; crashes that forget
 //! what was not synced (transactions become durable in order, a crash keeps a prefix); slow disks; stopped
 //! processes; clocks with other origins after each start and speeds up to 2 % apart; lost stores (one at a
-//! time: more is lost data, by anybody's rules); members added and removed. Not modelled: disks that lie.
+//! time: more is lost data, by anybody's rules); members added and removed.
+//! A store that rots is refused by its checksums, and so is a lost one. A store may also go back to an old copy,
+//! unless it alone decides for an entry: that, too, is lost data.
 
 use crate::check::{Checks, State};
 use bytes::Bytes;
@@ -28,8 +30,8 @@ enum Write {
 }
 
 /// What survives a crash.
-#[derive(Default)]
-struct Disk {
+#[derive(Clone, Default)]
+pub struct Disk {
     meta: Bytes,
     entries: BTreeMap<u64, Bytes>,
     state: State,
@@ -37,6 +39,10 @@ struct Disk {
 }
 
 impl Disk {
+    pub fn last_index(&self) -> u64 {
+        self.entries.last_key_value().map_or(self.state.applied, |(index, _)| *index)
+    }
+
     fn write(&mut self, w: &Write) {
         match w {
             Write::Apply(s) => self.state = *s,
@@ -69,7 +75,11 @@ pub struct Node {
     pub q: Option<Quorum>,
     pub state: State,
     incarnation: u64,
-    disk: Disk,
+    pub disk: Disk,
+    /// An earlier copy of the store.
+    pub copy: Option<Disk>,
+    /// The store has gone back from a log that ended at this index, and the member has not been replaced.
+    pub lost_up_to: Option<u64>,
     queue: VecDeque<Write>,
     /// Writes of the queue that are being synced.
     syncing: usize,
@@ -111,6 +121,7 @@ enum Ev {
     SnapshotMade { slot: usize, incarnation: u64 },
     Fetched { slot: usize, incarnation: u64, from: NodeId, offer: Bytes },
     Start { slot: usize },
+    Replace { slot: usize, id: NodeId },
     Client,
     Fault,
     Unfault(u64),
@@ -193,6 +204,8 @@ impl World {
             state,
             incarnation: 0,
             disk: Disk { meta, state, ..Disk::default() },
+            copy: None,
+            lost_up_to: None,
             queue: VecDeque::new(),
             syncing: 0,
             view: None,
@@ -304,6 +317,13 @@ impl World {
                 }
             }
             Ev::Start { slot } => self.start(slot),
+            Ev::Replace { slot, id } => {
+                if self.nodes[slot].id == id {
+                    self.checks.replaced += 1;
+                    self.wipe(slot);
+                    self.start_later(slot, 100 * MS);
+                }
+            }
             Ev::Client => {
                 self.client();
                 let after = self.rng.range(2 * MS, 40 * MS);
@@ -388,6 +408,8 @@ impl World {
         n.id = id;
         n.disk = Disk { meta: joiner_meta(id), ..Disk::default() };
         n.state = State::default();
+        n.copy = None;
+        n.lost_up_to = None;
         self.wiped = Some(slot);
     }
 
@@ -518,6 +540,9 @@ impl World {
                 self.nodes[slot].leads = false;
             }
             Effect::Fault(Fault::NotForUs { .. }) => {}
+            Effect::Fault(Fault::LogLost { .. }) if self.nodes[slot].lost_up_to.is_some() => {
+                self.push(0, Ev::Replace { slot, id });
+            }
             Effect::Fault(f) => self.checks.fail(format!("{id:?}: {f}")),
             Effect::MemberRefused { name, why } => {
                 self.note(|| format!("{id:?} refuses {name}: {why:?}"));
