@@ -51,7 +51,7 @@ pub struct Member {
     pub api: SocketAddr,
     /// The address at which other members reach it.
     pub peer: SocketAddr,
-    /// The first store that has asked to join under this name. No other one is let in.
+    /// The first store that has asked to join under this name, or the one that has replaced it.
     pub node: Option<u64>,
     /// The operator has removed it.
     pub is_leaving: bool,

@@ -400,6 +400,7 @@ fn restore(dir: &Path, file: &Path, new_password: bool, output: Output) -> anyho
     if new_password {
         ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+        folder::mark_unfinished(dir)?;
         admin_reset::in_keys(dir, &files, &mut keys)?;
     }
 

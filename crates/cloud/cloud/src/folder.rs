@@ -23,6 +23,8 @@ const PACKAGE_FOLDER: &str = "/var/lib/loligo/cloud";
 const MEMBER: &str = "member.json";
 /// Keeps a superseded member from starting, also while it cannot reach the storage. It holds the reason.
 const SUPERSEDED: &str = "superseded";
+/// There while a command fills the folder. It keeps the daemon from beginning an empty cloud there.
+const UNFINISHED: &str = "unfinished";
 
 /// The folder of a member: `dir` itself, or the first member's if `dir` is a folder of `loligo up`.
 pub fn member_folder(dir: PathBuf) -> PathBuf {
@@ -78,6 +80,21 @@ pub fn unmark_superseded(dir: &Path) -> anyhow::Result<()> {
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.with_context(|| format!("cannot remove {}", dir.join(SUPERSEDED).display())),
     }
+}
+
+/// Notes that the folder gets the store of an existing cloud. [`CommonFiles::make_folder`] removes the mark.
+pub fn mark_unfinished(dir: &Path) -> anyhow::Result<()> {
+    write_secret(&dir.join(UNFINISHED), "")
+}
+
+/// Refuses a folder that a restore or a join has left without a store.
+pub fn check_not_unfinished(dir: &Path) -> anyhow::Result<()> {
+    ensure!(
+        !dir.join(UNFINISHED).exists() || has_store(dir),
+        "a restore or a join into {} was interrupted: repeat that command. For a new cloud, use an empty folder",
+        dir.display()
+    );
+    Ok(())
 }
 
 /// The text of a file; nothing if there is no such file.
@@ -167,6 +184,7 @@ impl CommonFiles {
         let is_other = read_optional(&dir.join(SECRET))?.is_some_and(|old| !is_same(&old));
         ensure!(!is_other, "{} has the secret of another cloud: name another folder", dir.display());
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        mark_unfinished(dir)?;
         unmark_superseded(dir)?;
 
         match joins {
@@ -180,7 +198,8 @@ impl CommonFiles {
             write_secret(&dir.join(OPTIONS), options)?;
         }
 
-        store::create(dir, keys, new_node(), joins.is_none())
+        store::create(dir, keys, new_node(), joins.is_none())?;
+        Ok(fs::remove_file(dir.join(UNFINISHED))?)
     }
 }
 

@@ -173,7 +173,9 @@ pub fn serve(args: Vec<String>, open_s3: web_ops::manage::OpenS3) -> anyhow::Res
 
     let Some(start) = PROGRAM.start(flags.into_iter().chain(rest).collect())? else { return Ok(()) };
     runtime::daemon::abort_on_panic();
-    start.run(|daemon| run::serve(own, member, daemon, open_s3))
+    start
+        .run(|daemon| run::serve(own, member, daemon, open_s3))
+        .map_err(raft_group::store::restart_if_damaged)
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use cloud_core::members::MemberId;
 use cloud_core::{Cloud, CloudEvent};
 use http::{Handler, Limits, Server};
 use raft_group::{RaftGroup, quorum_config, store};
-use replica::{Machine, MemberConfig};
+use replica::{Machine, MemberConfig, Stored};
 use runtime::common::ConfigObserver;
 use runtime::daemon::DaemonSignal;
 use runtime::{Daemon, PerfCounters, System};
@@ -56,6 +56,7 @@ pub async fn serve(
 ) -> anyhow::Result<()> {
     store::check_level(&own.dir, Cloud::NEWEST_LEVEL)?;
     folder::check_not_superseded(&own.dir)?;
+    folder::check_not_unfinished(&own.dir)?;
     let rejoin = "add it anew, with an empty folder (docs/cloud/high-availability.md)";
     let has_lost_store = !member.members.is_empty() && !folder::has_store(&own.dir);
     ensure!(!has_lost_store, "member {} has no store: remove it, and {rejoin}", member.name);
@@ -93,15 +94,18 @@ pub async fn serve(
     let url = bootstrap::url(server.addr());
     bootstrap::begin(&own.dir, &secret, &options, &url, own.tls)?;
 
-    let db = store::open(&own.dir, &member.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
+    // With fewer members, the others could not admit a blank store.
+    let blank = || Ok(if member.members.len() >= 3 { Some(Stored::new()) } else { None });
+    let db = store::open_or_replace(&own.dir, &member.name, folder::new_node(), Cloud::NEWEST_LEVEL, blank)?;
     let opened = store::read_all(&db)?;
     ensure!(!opened.is_retired, "member {} was removed from the cloud: {rejoin}", member.name);
     let mut key = [0; 32];
     System::random(&mut key);
     let id = MemberId { name: member.name.clone(), node: quorum::meta_id(&opened.loaded.meta)?.0 };
+    let is_blank = opened.keys.is_empty();
     let machine = Cloud::load(opened.keys, id, &secret, options, key);
     let switch = "--tls is for a new cloud. Start this one without it; `loligo tls enable` switches it";
-    ensure!(!own.tls || machine.state().tls().is_some(), switch);
+    ensure!(!own.tls || is_blank || machine.state().tls().is_some(), switch);
     let config = MemberConfig {
         name: member.name.clone(),
         cluster: Fsid::default(),

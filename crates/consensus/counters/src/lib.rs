@@ -232,7 +232,10 @@ impl Machine for Counters {
                 }
             }
             Event::Expelled => out.extend(self.sessions.keys().map(|id| Effect::Close(*id))),
-            Event::Announced { .. } | Event::Members(_) | Event::MemberRefused { .. } => {}
+            Event::Announced { .. }
+            | Event::Members(_)
+            | Event::MemberRefused { .. }
+            | Event::Scrubbed(_) => {}
             Event::Own(nothing) => match nothing {},
         }
 

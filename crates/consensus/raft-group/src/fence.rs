@@ -16,7 +16,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 pub(crate) const FIRST_FILE: &str = "kv.redb";
-const LATER_FILE: &str = "state.redb";
+pub(crate) const LATER_FILE: &str = "state.redb";
 
 /// The marker's text follows redb's header.
 const TEXT_AT: usize = 320;
@@ -70,6 +70,11 @@ impl Fence {
             return Ok(());
         }
         Err(Unsupported { found, newest: self.newest }).context(format!("store {}", self.dir.display()))
+    }
+
+    /// The folder `store.db`.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// The database's file.

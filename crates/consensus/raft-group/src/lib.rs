@@ -15,7 +15,7 @@ pub mod store;
 mod view;
 
 use crate::links::{Ended, Links};
-use crate::store::{Reports, Snapshot, Writer, Written};
+use crate::store::{NeedsRepair, Reports, Snapshot, Writer, Written};
 use crate::view::{View, ViewRead};
 use anyhow::{Context, anyhow};
 use messages::{Message, Payload};
@@ -91,6 +91,8 @@ pub struct RaftGroup<M: Machine> {
     armed: Cell<Option<Instant>>,
     wake: Notify,
     broken: RefCell<Option<String>>,
+    /// The member has marked its store as damaged.
+    is_condemned: Cell<bool>,
 }
 
 impl<M: Machine> RaftGroup<M> {
@@ -121,6 +123,7 @@ impl<M: Machine> RaftGroup<M> {
             armed: Cell::new(None),
             wake: Notify::new(),
             broken: RefCell::default(),
+            is_condemned: Cell::new(false),
         })
     }
 
@@ -204,6 +207,11 @@ impl<M: Machine> RaftGroup<M> {
         self.push(Input::Machine(event));
     }
 
+    /// Verifies and compares the members' stores, if this member leads. [`Event::Scrubbed`] follows.
+    pub fn scrub(&self) {
+        self.push(Input::Scrub);
+    }
+
     /// The store and the file system that it is on.
     pub fn store_state(&self, data: &Path) -> StoreState {
         self.writer.borrow().as_ref().map_or_else(StoreState::default, |w| w.state(data))
@@ -255,8 +263,10 @@ impl<M: Machine> RaftGroup<M> {
     fn carry_out(&self, host: &dyn Host<M>, output: Output<M::Effect>) {
         match output {
             Output::Write(w) => {
-                if let Write::Apply(index, _) = &w {
-                    self.applied.set(*index);
+                match &w {
+                    Write::Apply(index, _) => self.applied.set(*index),
+                    Write::MarkDamaged(_) => self.is_condemned.set(true),
+                    _ => {}
                 }
                 if let Some(writer) = &*self.writer.borrow() {
                     writer.write(w);
@@ -344,8 +354,20 @@ impl<M: Machine> RaftGroup<M> {
     }
 
     /// Keeps the quorum's time, the store's reports and the sessions going. Ends when this member can take no
-    /// part any more: then its process must end. To be called once.
+    /// part any more: then its process must end, by way of [`store::restart_if_damaged`]. To be called once.
     pub async fn run(&self) -> anyhow::Error {
+        let error = self.run_until_failure().await;
+        let damage = self.writer.borrow().as_ref().and_then(Writer::damage);
+        if damage.is_none() && !self.is_condemned.get() {
+            return error;
+        }
+
+        // The mark must be durable before the restart.
+        self.close();
+        damage.map_or(error, anyhow::Error::msg).context(NeedsRepair)
+    }
+
+    async fn run_until_failure(&self) -> anyhow::Error {
         let reports = self.reports.borrow_mut().take();
         let views = self.views.borrow_mut().take();
         let Some((mut reports, mut views)) = reports.zip(views) else {
@@ -367,6 +389,7 @@ impl<M: Machine> RaftGroup<M> {
                     }
                     Some(Ok(Written::Staged(transfer, sum))) => self.push(Input::Staged(transfer, sum)),
                     Some(Ok(Written::Restored(keys))) => self.push(Input::Restored(keys)),
+                    Some(Ok(Written::Scrubbed(round, checked))) => self.push(Input::Scrubbed(round, checked)),
                     // What is on disk is unknown after a failed write: nothing may be promised any more.
                     Some(Err(e)) => return e.context("the store failed"),
                     None => return anyhow!("the store's thread is gone"),

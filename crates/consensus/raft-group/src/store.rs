@@ -4,7 +4,7 @@
 //! (`docs/design/formats/mon-store.md`). The thread takes all jobs that wait, in order, into one transaction
 //! and one sync, and reports each of them after it. The applied index is in the transaction that applies the
 //! batch, so neither is ever there without the other. A failed write stops the member: what is on disk is
-//! then unknown.
+//! then unknown. So does a read that fails its checksum (`pages.rs`, `repair.rs`).
 //!
 //! A state that comes from another member is gathered in a table of its own. The transaction that takes it
 //! over gives that table the name of the old one. So a crash leaves the one or the other, and what was
@@ -14,24 +14,39 @@
 //! when the entry goes into the log, not when it is applied: once a level is committed, older programs cannot
 //! open a majority of the stores. The keys that a store was made with count only if it founds the quorum.
 
+#[cfg(test)]
+mod fault_tests;
+mod pages;
+mod repair;
+mod scrub;
+
 use crate::fence::{FIRST_FILE, Fence, first_file};
 use anyhow::Context;
 use bytes::Bytes;
+use pages::{Backend, Pages};
 use quorum::{Loaded, NodeId, Persist};
+use redb::backends::FileBackend;
 use redb::{
     Database, DatabaseError, ReadTransaction, ReadableDatabase, ReadableTable, StorageError, TableDefinition,
     TableError, WriteTransaction,
 };
-use replica::{Batch, Proposal, Stage, StoreState, Sum, Write, level};
+use repair::Damaged;
+use replica::{Batch, Checked, Proposal, Stage, StoreState, Sum, Write, level};
 use runtime::perf::Average;
+use rustix::fs::Advice;
+use scrub::Scrubber;
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
 use std::time::Instant;
 use tokio::sync::mpsc as async_mpsc;
+
+pub(crate) use repair::NeedsRepair;
+pub use repair::{open_or_replace, restart_if_damaged};
 
 /// Keys of the state machine.
 pub(crate) const KV: TableDefinition<&str, &[u8]> = TableDefinition::new("kv");
@@ -67,23 +82,42 @@ pub struct Opened {
 /// An open store.
 pub struct Store {
     db: Database,
+    pages: Arc<Pages>,
     fence: Fence,
 }
 
-fn builder() -> redb::Builder {
+/// Opens the database, or creates it in an empty file.
+fn open_pages(pages: &Arc<Pages>, file: &Path) -> anyhow::Result<Database> {
     let mut builder = Database::builder();
     builder.set_cache_size(CACHE_BYTES);
-    // By itself, redb verifies its checksums only after a crash, and never when it reads.
+    // This reads every page in use, so `pages` learns their checksums from verified bytes.
     builder.set_check_integrity_on_open(true);
-    builder
+
+    let why = match builder.create_with_backend(Backend(pages.clone())) {
+        Ok(db) => return Ok(db),
+        Err(DatabaseError::Storage(StorageError::Corrupted(why))) => why,
+        Err(DatabaseError::Storage(StorageError::Io(e)))
+            if matches!(e.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) =>
+        {
+            e.to_string()
+        }
+        Err(e) => return Err(e).with_context(|| format!("store {}", file.display())),
+    };
+    Err(Damaged { file: file.to_owned(), why }.into())
 }
 
-fn open_at(file: &Path, create: bool) -> anyhow::Result<Database> {
-    let db = if create { builder().create(file) } else { builder().open(file) };
+fn open_at(path: &Path, create: bool) -> anyhow::Result<(Database, Arc<Pages>)> {
+    let file = fs::File::options().read(true).write(true).create(create).truncate(false).open(path);
+    let file = file.with_context(|| format!("store {}", path.display()))?;
+    if !create && file.metadata()?.len() == 0 {
+        return Err(Damaged { file: path.to_owned(), why: "the file is empty".to_owned() }.into());
+    }
 
-    let is_damaged = matches!(db, Err(DatabaseError::Storage(StorageError::Corrupted(_))));
-    let verdict = if is_damaged { " is damaged" } else { "" };
-    db.with_context(|| format!("store {}{verdict}", file.display()))
+    let cached = file.try_clone()?;
+    let pages = Pages::new(FileBackend::new(file), move || {
+        let _ = rustix::fs::fadvise(&cached, 0, None, Advice::DontNeed);
+    });
+    Ok((open_pages(&pages, path)?, pages))
 }
 
 /// Makes a new store with these keys. One that is there is refused. With `seed` the member may found the
@@ -117,7 +151,7 @@ fn write_new(dir: &Path, keys: &BTreeMap<String, Bytes>, id: NodeId, bootstrap: 
     let file = dir.join(FIRST_FILE);
     let tmp = file.with_extension("new");
     let _ = fs::remove_file(&tmp);
-    let db = open_at(&tmp, true)?;
+    let (db, _) = open_at(&tmp, true)?;
     fs::set_permissions(&tmp, fs::Permissions::from_mode(0o600))?;
 
     let t = db.begin_write()?;
@@ -174,10 +208,10 @@ pub fn inspect(data: &Path, newest: u16) -> Held {
         return Held::Nothing;
     }
     let Ok(fence) = Fence::read(data, newest) else { return Held::State };
-    match builder().open(fence.database()) {
-        Err(DatabaseError::DatabaseAlreadyOpen) => Held::InUse,
+    match open_at(&fence.database(), false) {
+        Err(e) if matches!(e.downcast_ref(), Some(DatabaseError::DatabaseAlreadyOpen)) => Held::InUse,
         Err(_) => Held::State,
-        Ok(db) => match read_all(&Store { db, fence }) {
+        Ok((db, pages)) => match read_all(&Store { db, pages, fence }) {
             Ok(o) if o.loaded.applied == 0 && o.loaded.entries.is_empty() => Held::Blank,
             _ => Held::State,
         },
@@ -198,7 +232,9 @@ pub fn set_aside(data: &Path) -> anyhow::Result<PathBuf> {
 /// that was on its way here is forgotten: it will be offered again. A format level above `newest` is refused.
 pub fn open(data: &Path, name: &str, new_id: NodeId, newest: u16) -> anyhow::Result<Store> {
     let mut fence = Fence::read(data, newest)?;
-    let db = open_at(&fence.database(), false)?;
+    let (db, pages) = open_at(&fence.database(), false)?;
+    repair::check_unmarked(fence.dir())?;
+
     let t = db.begin_write()?;
     let is_old = t.open_table(META)?.get(META_KEY)?.is_none();
     if is_old {
@@ -213,7 +249,7 @@ pub fn open(data: &Path, name: &str, new_id: NodeId, newest: u16) -> anyhow::Res
         t.abort()?;
     }
 
-    Ok(Store { db, fence })
+    Ok(Store { db, pages, fence })
 }
 
 /// The format level of the state, if that is a quorum's.
@@ -296,7 +332,8 @@ pub fn read_all(store: &Store) -> anyhow::Result<Opened> {
 /// Changes the store of a stopped member past the log, in one transaction. `meta` is that of
 /// [`quorum::force_members`]; with it the store is that of a new member, which nobody has retired.
 pub fn amend(store: &Store, batch: &Batch, meta: Option<&Bytes>) -> anyhow::Result<()> {
-    let t = store.db.begin_write()?;
+    let mut t = store.db.begin_write()?;
+    t.set_two_phase_commit(true);
     change_keys(&t, batch)?;
     if let Some(meta) = meta {
         let mut table = t.open_table(META)?;
@@ -333,6 +370,8 @@ pub enum Written {
     /// The state that was gathered is the state now: all of its keys. The report of its [`Persist`] is the
     /// next one.
     Restored(BTreeMap<String, Bytes>),
+    /// The result of [`Write::Scrub`] for this round. Later jobs do not wait for it.
+    Scrubbed(u64, Checked),
 }
 
 fn persist(t: &WriteTransaction, p: &Persist) -> anyhow::Result<()> {
@@ -404,7 +443,12 @@ fn sum_staged(db: &Database) -> anyhow::Result<Option<Sum>> {
 }
 
 fn write(db: &Database, fence: &mut Fence, jobs: &[Write]) -> anyhow::Result<()> {
-    let t = db.begin_write()?;
+    // After a crash, redb takes rot in a one-phase commit for an interrupted write, and drops that commit. The
+    // log can repeat a change of the state, but a vote or an entry would be forgotten.
+    let is_repeatable = |job: &Write| matches!(job, Write::Apply(..) | Write::Stage(_) | Write::Scrub(_));
+    let mut t = db.begin_write()?;
+    t.set_two_phase_commit(!jobs.iter().all(is_repeatable));
+
     for job in jobs {
         match job {
             Write::Persist(p) => {
@@ -417,6 +461,8 @@ fn write(db: &Database, fence: &mut Fence, jobs: &[Write]) -> anyhow::Result<()>
             Write::Found(meta) => found(&t, meta)?,
             Write::GiveUpFounding => drop(t.open_table(META)?.remove(BOOTSTRAP_KEY)?),
             Write::Retire => drop(t.open_table(META)?.insert(RETIRED_KEY, [1u8].as_slice())?),
+            Write::MarkDamaged(why) => repair::mark(fence.dir(), why)?,
+            Write::Scrub(_) => {}
         }
     }
 
@@ -436,7 +482,51 @@ fn report(db: &Database, job: &Write, tell: &impl Fn(Written)) -> anyhow::Result
         }
         Write::Apply(index, _) => tell(Written::Applied(*index)),
         Write::Stage(s) => tell(Written::Staged(s.transfer, if s.last { sum_staged(db)? } else { None })),
-        Write::DropStaged | Write::Found(_) | Write::GiveUpFounding | Write::Retire => {}
+        Write::DropStaged
+        | Write::Found(_)
+        | Write::GiveUpFounding
+        | Write::Retire
+        | Write::MarkDamaged(_)
+        | Write::Scrub(_) => {}
+    }
+
+    Ok(())
+}
+
+/// The writing thread: does the jobs until one fails, or no more can come.
+fn work(
+    db: &Database,
+    pages: &Arc<Pages>,
+    mut fence: Fence,
+    queue: &mpsc::Receiver<Write>,
+    speed: &Speed,
+    done: &async_mpsc::UnboundedSender<anyhow::Result<Written>>,
+) -> anyhow::Result<()> {
+    // (Nobody hears it when the member has ended.)
+    let tell = |written| drop(done.send(Ok(written)));
+    let mut scrubber = None;
+
+    while let Ok(first) = queue.recv() {
+        let mut waiting = vec![first];
+        waiting.extend(queue.try_iter().take(JOBS_MAX - 1));
+
+        // A scrub must not see the jobs behind it, so it ends a transaction.
+        for jobs in waiting.split_inclusive(|job| matches!(job, Write::Scrub(_))) {
+            if !matches!(jobs, [Write::Scrub(_)]) {
+                speed.begin();
+                let result = write(db, &mut fence, jobs);
+                speed.end();
+
+                result?;
+                jobs.iter().try_for_each(|job| report(db, job, &tell))?;
+            }
+
+            if let Some(&Write::Scrub(round)) = jobs.last() {
+                let done = done.clone();
+                let tell = move |checked| drop(done.send(Ok(Written::Scrubbed(round, checked))));
+                scrubber.replace(Scrubber::start(pages.clone(), db.begin_read()?, tell)?);
+            }
+        }
     }
 
     Ok(())
@@ -499,6 +589,7 @@ pub struct Writer {
     /// The entries of the log that it was handed since the start, and their bytes.
     pub logged: Average,
     db: Arc<Database>,
+    pages: Arc<Pages>,
     tx: Option<mpsc::Sender<Write>>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
@@ -508,7 +599,7 @@ pub type Reports = async_mpsc::UnboundedReceiver<anyhow::Result<Written>>;
 
 impl Writer {
     /// Starts the thread; reports (or the error that ends everything) come out of the receiver.
-    pub fn start(Store { db, mut fence }: Store) -> anyhow::Result<(Writer, Reports)> {
+    pub fn start(Store { db, pages, fence }: Store) -> anyhow::Result<(Writer, Reports)> {
         let (tx, rx) = mpsc::channel::<Write>();
         let (done, out) = async_mpsc::unbounded_channel();
         let speed = Arc::new(Speed::new());
@@ -516,31 +607,24 @@ impl Writer {
 
         let db = Arc::new(db);
         let written = db.clone();
+        let verified = pages.clone();
         let thread =
             std::thread::Builder::new().name("store".into()).stack_size(512 << 10).spawn(move || {
-                while let Ok(first) = rx.recv() {
-                    let mut jobs = vec![first];
-                    jobs.extend(rx.try_iter().take(JOBS_MAX - 1));
-                    measured.begin();
-                    let result = write(&written, &mut fence, &jobs);
-                    measured.end();
-
-                    // (Nobody hears it when the member has ended.)
-                    let tell = |w| drop(done.send(Ok(w)));
-                    let reported =
-                        result.and_then(|()| jobs.iter().try_for_each(|job| report(&written, job, &tell)));
-                    if let Err(e) = reported {
-                        let _ = done.send(Err(e));
-                        break;
-                    }
+                if let Err(e) = work(&written, &verified, fence, &rx, &measured, &done) {
+                    let _ = done.send(Err(e));
                 }
             })?;
-        Ok((Writer { speed, logged: Average::default(), db, tx: Some(tx), thread: Some(thread) }, out))
+        Ok((Writer { speed, logged: Average::default(), db, pages, tx: Some(tx), thread: Some(thread) }, out))
     }
 
     /// The store and its file system, as of now.
     pub fn state(&self, data: &Path) -> StoreState {
         StoreState { slowest_write_us: self.speed.take_slowest_us(), ..store_usage(data) }
+    }
+
+    /// The checksum that a read has failed, if one has.
+    pub(crate) fn damage(&self) -> Option<String> {
+        self.pages.damage().map(str::to_owned)
     }
 
     /// The database, for who reads beside the thread.
@@ -677,7 +761,7 @@ mod tests {
     fn a_store_from_before_the_quorum_is_one_of_a_quorum_of_one() {
         let d = tempfile::tempdir().unwrap();
         fs::create_dir_all(first_file(d.path()).parent().unwrap()).unwrap();
-        let db = open_at(&first_file(d.path()), true).unwrap();
+        let (db, _) = open_at(&first_file(d.path()), true).unwrap();
         let t = db.begin_write().unwrap();
         t.open_table(KV).unwrap().insert("a/b", b"c".as_slice()).unwrap();
         t.commit().unwrap();

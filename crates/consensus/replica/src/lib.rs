@@ -12,6 +12,7 @@
 //! - [`Proposals`], [`Deferred`]: the proposal in flight, and the requests that wait for it.
 //! - [`Answers`]: a request that is asked again, because a member went away, is not carried out twice.
 //! - [`Offer`], [`Part`], [`Stage`]: the whole state on its way to a member that lacks too much of the log.
+//! - [`ScrubReport`]: the members verify and compare their stores, and a faulty one is replaced.
 //! - [`wire`]: messages between members. [`wire::Forward`] carries a client's message to the leader, with the
 //!   identity that the client proved.
 //!
@@ -29,6 +30,7 @@ mod member;
 mod memory_store;
 mod proposals;
 mod proxies;
+mod scrub;
 mod table;
 mod transfer;
 pub mod wire;
@@ -43,5 +45,6 @@ pub use member::{Input, Member, MemberConfig, Now, Output, Write, message};
 #[cfg(feature = "testing")]
 pub use memory_store::{MemoryStore, MemoryView};
 pub use proposals::Proposals;
+pub use scrub::{Checked, ScrubMessage, ScrubReport};
 pub use table::{PendingChanges, PendingTable, Table, encoded};
 pub use transfer::{Offer, PART_BYTES, Packer, Part, PartRequest, Stage, StateCursor, Sum};

@@ -1,11 +1,12 @@
 //! [`Machine`]: a program's replicated state machine, as each member of a Raft group runs it. [`Event`]s go
 //! in, [`Effect`]s come out.
 
-use crate::{Batch, Proposal};
+use crate::{Batch, Proposal, ScrubReport};
 use bytes::Bytes;
 use denc::{Decode, DencError, Encode};
 use messages::Message;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use types::{AddrVec, MonState, Utime};
 
 /// A session's number, given by the member that holds it.
@@ -35,6 +36,20 @@ pub trait Machine {
 
     /// The newest format level that this machine reads. Its member announces it to the others.
     const NEWEST_LEVEL: u16 = levels::FIRST;
+
+    /// The format level from which the members compare their stores. Below it, the leader scrubs only its own.
+    const SCRUB_LEVEL: u16 = levels::FIRST;
+
+    /// The time between two scrubs. With zero, none begins by itself.
+    fn scrub_interval(&self) -> Duration {
+        Duration::from_hours(24)
+    }
+
+    /// True if the state that the store was made with continues an earlier cluster. A majority of the members
+    /// may found a quorum with such a state. An empty one needs them all.
+    fn has_imported_state(&self) -> bool {
+        false
+    }
 
     /// The format level in use ([`crate::level`]). A member that does not read it is refused.
     fn level(&self) -> u16 {
@@ -117,6 +132,13 @@ pub struct StoreState {
     pub slowest_write_us: u64,
 }
 
+impl StoreState {
+    /// The available share of the file system, rounded down.
+    pub fn avail_percent(&self) -> Option<u128> {
+        (u128::from(self.avail_bytes) * 100).checked_div(self.total_bytes.into())
+    }
+}
+
 /// How loud a log line is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogLevel {
@@ -178,6 +200,8 @@ pub enum Event<C, E> {
         name: String,
         why: String,
     },
+    /// A scrub that this member led has ended.
+    Scrubbed(ScrubReport),
     /// An event of this machine alone.
     Own(E),
 }
@@ -194,8 +218,8 @@ pub enum Effect<C, E> {
     /// - The effect comes from the very [`Machine::handle`] that took [`Event::Committed`]. From any other it
     ///   is a fault: it is reported, and nothing is stored.
     /// - All members compute the same bytes. The committed state and the batch decide them, and nothing else
-    ///   does: no clock, no random number, no option of one member. Nobody compares the members' keys; a
-    ///   machine that can check what it derived (by a checksum in the batch, say) does so.
+    ///   does: no clock, no random number, no option of one member. A scrub replaces the store of a member
+    ///   whose keys differ.
     Derived(Batch),
     /// Send to a client.
     Send(SessionId, Message),

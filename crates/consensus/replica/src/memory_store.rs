@@ -70,6 +70,9 @@ impl MemoryStore {
             Write::Found(meta) => (self.meta, self.applied, self.may_found) = (meta.clone(), 1, false),
             Write::GiveUpFounding => self.may_found = false,
             Write::Retire => self.is_retired = true,
+            Write::Scrub(round) => return vec![Input::Scrubbed(*round, Ok(sum(&self.keys)))],
+            // A simulation replaces the store itself.
+            Write::MarkDamaged(_) => {}
         }
 
         Vec::new()

@@ -10,6 +10,7 @@
 //! ([`member_messages!`](crate::member_messages)) have kinds from `0x4110` to `0x41ff`; three of the
 //! monitors' are older and lie between these.
 
+use crate::scrub::ScrubMessage;
 use crate::transfer::{Part, PartRequest};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
@@ -323,6 +324,7 @@ member_messages! {
     Standing = 0x410a, "member_standing";
     PartRequest = 0x410b, "member_want";
     Part = 0x410c, "member_part";
+    ScrubMessage = 0x410d, "member_scrub";
     Retired = 0x410f, "member_retired";
 }
 
@@ -383,6 +385,7 @@ pub fn fuzz<C: Encode + Decode + core::fmt::Debug>(m: &Message) {
     let _ = m.decode::<Piece>();
     let _ = m.decode::<PartRequest>();
     let _ = m.decode::<Part>();
+    let _ = m.decode::<ScrubMessage>();
 
     if let Ok(f) = m.decode::<Forward<C>>() {
         let again = Message::new(&f, Features::ALL).decode::<Forward<C>>().expect("what was encoded decodes");
@@ -421,6 +424,10 @@ mod tests {
         whole_or_nothing(&Forward { token: 3, client: "somebody".to_owned(), msg: msg.clone() });
         whole_or_nothing(&Route { token: 3, msg: Some(msg) });
         whole_or_nothing(&Gone { token: 3 });
+        whole_or_nothing(&ScrubMessage::Request { round: 1, index: 2 });
+        whole_or_nothing(&ScrubMessage::Reply { round: 1, checked: Ok(crate::Sum::default()) });
+        whole_or_nothing(&ScrubMessage::Reply { round: 1, checked: Err("rot".into()) });
+        whole_or_nothing(&ScrubMessage::Repair { node: 9, why: "rot".into() });
         whole_or_nothing(&Standing { out: true });
         whole_or_nothing(&Hello { name: "a".into(), node: 9, ..Hello::default() });
         whole_or_nothing(&Join { name: "a".into(), node: 9, addrs: AddrVec::default() });

@@ -18,7 +18,7 @@
 use crate::after_commit::AfterCommit;
 use crate::auth;
 use crate::deferred::DeferredReplies;
-use crate::event::{MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, SessionId};
+use crate::event::{MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, SessionId, StoreState};
 use crate::mon::probes::Probes;
 use crate::osd::MapMessageCache;
 use crate::session::Session;
@@ -130,6 +130,7 @@ impl MonCore {
             periodic: Default::default(),
             announced: BTreeMap::new(),
             staleness: Default::default(),
+            last_scrub: Default::default(),
             sessions: BTreeMap::new(),
             auth_epoch: view.auth.epoch(),
             unproposed: None,
@@ -195,6 +196,21 @@ impl MonCore {
     /// Why this monitor must stop: its store is older than an OSD's maps, whose epochs it would use again.
     pub fn staleness(&self) -> Option<&str> {
         self.volatile.staleness.proof()
+    }
+
+    /// Why this monitor must stop, if the file system of its store is as full as this.
+    pub fn lack_of_space(&self, store: &StoreState) -> Option<String> {
+        let percent = store.avail_percent()?;
+        let limit = self.view.cfg.settings.num("mon_data_avail_crit");
+        if percent as f64 > limit {
+            return None;
+        }
+
+        Some(format!(
+            "the file system of mon.{} has {percent}% of its space available, and mon_data_avail_crit is {limit}%. \
+             Free some space, or start the monitor with a lower --mon-data-avail-crit",
+            self.name()
+        ))
     }
 
     /// The monitor map.
@@ -313,6 +329,7 @@ impl MonCore {
             }
             MonEvent::ProbeReply(from, reply) => self.volatile.probes.answered(&self.view, &from, &reply),
             MonEvent::Store(s) => self.volatile.probes.own_store(s),
+            MonEvent::Scrubbed(report) => self.volatile.last_scrub.ended(&self.view, report),
             MonEvent::Routed(id, msg) => self.routed(id, msg),
             MonEvent::JoinRequested { name, node, addrs } => self.on_join_request(&name, node, addrs),
             MonEvent::Announced { name, reads } => drop(self.volatile.announced.insert(name, reads)),
@@ -371,7 +388,7 @@ impl MonCore {
             self.write_lines();
         }
 
-        if self.gathers() {
+        if self.gathers() || (self.work.changes_osds() && self.volatile.staleness.holds_maps(&self.view)) {
             return;
         }
 

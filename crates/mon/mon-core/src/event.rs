@@ -4,7 +4,7 @@ use crate::wire::{Probe, ProbeReply};
 use bytes::Bytes;
 use messages::Message;
 use mgr_core::rbd::{Done, JobId, WorkerRequest};
-use replica::{Batch, Proposal, Waits};
+use replica::{Batch, Proposal, ScrubReport, Waits};
 use std::collections::BTreeMap;
 use types::logentry::LogEntry;
 use types::{AddrVec, EntityName, Errno};
@@ -111,6 +111,8 @@ pub enum MonEvent {
     ProbeReply(String, ProbeReply),
     /// The shell checked our store.
     Store(StoreState),
+    /// A scrub that this monitor led has ended.
+    Scrubbed(ScrubReport),
     /// The leader answered a message that was handed to it.
     Routed(SessionId, Message),
     /// A monitor outside of the quorum asks to be let in, and proved the key of `mon.`.
@@ -243,6 +245,8 @@ pub enum MonEffect {
     Work(WorkerRequest),
     /// Take part in the quorum, or be silent to the other monitors.
     TakePart(bool),
+    /// Verify and compare the monitors' stores. [`MonEvent::Scrubbed`] follows.
+    Scrub,
     /// The feature bits that peers of the monitor must have changed (they follow from the OSDMap).
     RequireFeatures(u64),
 }

@@ -8,6 +8,7 @@ use denc::DencError;
 use levels::{Level, StorageLevel};
 use messages::{Message, Payload};
 use replica::{Effect, Event, Identity, Machine, message};
+use std::time::Duration;
 use types::Utime;
 
 impl Identity for Peer {
@@ -22,6 +23,17 @@ impl Machine for MonCore {
     type Effect = MonEffect;
 
     const NEWEST_LEVEL: u16 = StorageLevel::NEWEST as u16;
+
+    const SCRUB_LEVEL: u16 = StorageLevel::V6 as u16;
+
+    fn scrub_interval(&self) -> Duration {
+        self.view.cfg.settings.secs("mon_scrub_interval")
+    }
+
+    /// A rebuilt, converted or adopted store has a later OSDMap than `mkfs` makes.
+    fn has_imported_state(&self) -> bool {
+        self.view.osd.map.epoch.0 > 1
+    }
 
     fn level(&self) -> u16 {
         self.view.mon.level.number()
@@ -66,6 +78,7 @@ fn event_of(event: Event<Peer, MonEvent>) -> MonEvent {
         Event::Members(names) => MonEvent::Members(names),
         Event::Expelled => MonEvent::Expelled,
         Event::MemberRefused { name, why } => MonEvent::MemberRefused { name, why },
+        Event::Scrubbed(report) => MonEvent::Scrubbed(report),
         Event::Own(event) => event,
     }
 }

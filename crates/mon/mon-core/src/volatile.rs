@@ -2,6 +2,7 @@
 
 use crate::event::{Role, SessionId};
 use crate::mon::probes::Probes;
+use crate::mon::scrub::LastScrub;
 use crate::osd::{Limping, OldClients, Silences, Stalls};
 use crate::periodic::Periodic;
 use crate::session::Session;
@@ -31,6 +32,7 @@ pub struct VolatileState {
     /// The newest format level that each other monitor read when it last connected.
     pub(crate) announced: BTreeMap<String, u16>,
     pub(crate) staleness: Staleness,
+    pub(crate) last_scrub: LastScrub,
     /// Sessions with this monitor.
     pub sessions: BTreeMap<SessionId, Session>,
     /// The auth service's epoch at the last tick.

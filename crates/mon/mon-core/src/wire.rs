@@ -258,6 +258,7 @@ mod tests {
     use super::*;
     use messages::{MsgHeader, Payload};
     use replica::wire::{Gone, Piece, QuorumBytes, Standing};
+    use replica::{ScrubMessage, Sum};
     use types::EntityType;
 
     fn whole_or_nothing<P: Payload + core::fmt::Debug>(p: &P) {
@@ -329,6 +330,7 @@ mod tests {
         let hello = Hello { name: "a".into(), node: 9, belongs: true, ..Hello::default() };
         let join = Join { name: "a".into(), node: 9, addrs: AddrVec::default() };
         let piece = Piece { id: 1, offset: 2, total: 3, data: Bytes::from_static(b"x") };
+        let sum = Sum { keys: 2, bytes: 3, crc: 4 };
         let all = [
             Message::new(&hello, Features::ALL),
             Message::new(&QuorumBytes(Bytes::from_static(b"raft")), Features::ALL),
@@ -348,6 +350,11 @@ mod tests {
             // From format level 2 on.
             Message::new(&Hello { reads: 2, ..hello.clone() }, Features::ALL),
             Message::new(&messages::MFormatLevel { level: 2 }, Features::ALL),
+            // From format level 6 on.
+            Message::new(&ScrubMessage::Request { round: 1, index: 2 }, Features::ALL),
+            Message::new(&ScrubMessage::Reply { round: 1, checked: Ok(sum) }, Features::ALL),
+            Message::new(&ScrubMessage::Reply { round: 1, checked: Err("x".into()) }, Features::ALL),
+            Message::new(&ScrubMessage::Repair { node: 9, why: "x".into() }, Features::ALL),
         ];
 
         let summary: Vec<String> = all.iter().map(summary).collect();

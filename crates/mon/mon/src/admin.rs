@@ -64,6 +64,7 @@ const LIVE: &[&str] = &[
     "mon_mgr_inactive_grace",
     "mon_mgr_mkfs_grace",
     "mon_op_complaint_time",
+    "mon_scrub_interval",
     "mon_timecheck_interval",
     "mon_timecheck_skew_interval",
 ];

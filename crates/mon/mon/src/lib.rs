@@ -11,6 +11,7 @@ mod metrics;
 mod mkfs;
 mod monmap;
 pub mod rebuild;
+mod rejoin;
 mod release_file;
 mod rocksdb;
 mod run;
@@ -72,7 +73,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     }
 
     runtime::daemon::abort_on_panic();
-    start.run(run::serve)
+    start.run(run::serve).map_err(raft_group::store::restart_if_damaged)
 }
 
 fn run_convert(args: &[String]) -> anyhow::Result<()> {

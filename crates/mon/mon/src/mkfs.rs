@@ -1,7 +1,7 @@
 //! `--mkfs`: the store of a new cluster, or of a monitor that will join one.
 //!
 //! Every monitor of a new cluster makes the same start, but only the first one of `mon_initial_members` (or
-//! of the map) may found the quorum with it, and only when the others know of none; they take its state over.
+//! of the map) may found the quorum with it, and only when all others know of none; they take its state over.
 //! With `--osdmap` (a flag of stock's, too) the cluster goes on with that map.
 
 use crate::release_file;

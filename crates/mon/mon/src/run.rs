@@ -2,6 +2,7 @@
 
 use crate::admin;
 use crate::metrics::Metrics;
+use crate::rejoin::{self, RejoinFile};
 use crate::release_file::ReleaseFile;
 use crate::setup::core_config;
 use crate::shell::{Shell, Side};
@@ -80,7 +81,7 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
         anyhow::bail!("{}. To start with this store anyway, remove {}", why.trim(), stale_mark.display());
     }
 
-    let db = crate::setup::open_store(config)?;
+    let db = crate::setup::open_or_replace_store(config, || rejoin::blank_keys(&data, config))?;
     let opened = store::read_all(&db)?;
     ensure!(
         !opened.is_retired,
@@ -109,6 +110,8 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     drop(opened.loaded);
 
     let shell = Shell::new(raft_group, env, auth, reports);
+    shell.check_store_usage(&data)?;
+
     let lean = |cfg: MessengerConfig| MessengerConfig { lean: true, ..cfg };
     let mon_cfg = lean(MessengerConfig::new(EntityName::mon(rank as i64), 0));
     let mon = Messenger::new(mon_cfg, Rc::new(Side { shell: shell.clone(), role: MonRole::Mon }));
@@ -169,6 +172,7 @@ async fn event_loop(
 
     let mut metrics = Metrics::default();
     let mut release_file = ReleaseFile::new(data);
+    let mut rejoin_file = RejoinFile::new(data);
     let mut clock = StepDetector::default();
     let mut quorum = std::pin::pin!(shell.raft_group().run());
     loop {
@@ -185,8 +189,9 @@ async fn event_loop(
                 shell.event(MonEvent::Tick);
                 metrics.follow(shell, shell.metrics_at());
                 release_file.follow(shell.min_mon_release());
+                rejoin_file.follow(&shell.raft_group().machine());
             }
-            _ = store.tick() => shell.report_store_usage(data),
+            _ = store.tick() => shell.check_store_usage(data)?,
             Some(report) = reports.recv() => shell.reported(report),
             signal = open.signals.next() => match signal {
                 DaemonSignal::Stop => {

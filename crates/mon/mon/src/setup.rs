@@ -4,13 +4,21 @@ use anyhow::{Context, bail};
 use bytes::Bytes;
 use mon_core::MonCore;
 use raft_group::store::{self, Store};
-use replica::Machine;
+use replica::{Machine, Stored};
 use runtime::{Config, System, VERSION};
 use std::path::PathBuf;
 use types::monmap::MonMap;
 
 /// Opens and locks the monitor's store.
 pub fn open_store(config: &Config) -> anyhow::Result<Store> {
+    open_or_replace_store(config, || Ok(None))
+}
+
+/// Opens the store like [`open_store`], but replaces a damaged one if `blank` has keys for a new one.
+pub fn open_or_replace_store(
+    config: &Config,
+    blank: impl FnOnce() -> anyhow::Result<Option<Stored>>,
+) -> anyhow::Result<Store> {
     let name = &config.identity().id;
     let data = PathBuf::from(config.str("mon_data"));
     if matches!(data.join("store.db").try_exists(), Ok(false)) {
@@ -18,7 +26,7 @@ pub fn open_store(config: &Config) -> anyhow::Result<Store> {
     }
 
     let new_id = quorum::NodeId(System::random_u64() | 1);
-    store::open(&data, name, new_id, MonCore::NEWEST_LEVEL)
+    store::open_or_replace(&data, name, new_id, MonCore::NEWEST_LEVEL, blank)
         .with_context(|| format!("mon.{name} cannot open its store in {}", data.display()))
 }
 

@@ -114,6 +114,7 @@ impl Host<MonCore> for Shell {
                     p.follow(&values);
                 }
             }
+            MonEffect::Scrub => self.raft_group.scrub(),
             MonEffect::Work(request) => self.work(request),
             MonEffect::Tell { session, tid, command } => {
                 self.tell_commands.add((session, tid, command));
@@ -345,9 +346,16 @@ impl Shell {
         self.answers.borrow_mut().remove(&token).unwrap_or_else(not_durable)
     }
 
-    /// Looks at the store and its file system, and tells the core.
-    pub fn report_store_usage(&self, mon_data: &std::path::Path) {
-        self.event(MonEvent::Store(self.raft_group.store_state(mon_data)));
+    /// Looks at the store and its file system, and tells the core. Fails if the monitor must stop for lack of
+    /// space.
+    pub fn check_store_usage(&self, mon_data: &std::path::Path) -> anyhow::Result<()> {
+        let store = self.raft_group.store_state(mon_data);
+        if let Some(why) = self.core().lack_of_space(&store) {
+            anyhow::bail!(why);
+        }
+
+        self.event(MonEvent::Store(store));
+        Ok(())
     }
 
     fn peer_of(role: Role, conn: &Connection, who: Option<&AuthedPeer>) -> Peer {

@@ -84,6 +84,12 @@ impl OsdCore {
     /// The monitors said how far their maps go.
     pub(crate) fn on_newest_known(&mut self, newest: Epoch, store: &mut dyn ObjectStore) {
         self.mon.newest_known = Some(newest);
+
+        // The beacon shows monitors whose store has gone back that they must stop.
+        if self.phase == Phase::Active && newest < self.map.epoch {
+            self.send_beacon();
+        }
+
         self.maybe_boot(store);
     }
 

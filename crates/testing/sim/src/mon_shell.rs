@@ -143,6 +143,7 @@ impl World {
             | MonEffect::Admit { .. }
             | MonEffect::Tell { .. }
             | MonEffect::TakePart(_)
+            | MonEffect::Scrub
             | MonEffect::Expel(_) => {
                 self.fail("mon: a lone monitor spoke to another one".to_owned());
             }

@@ -256,8 +256,9 @@ options! {
     "paxos_service_trim_max" Uint "500" live "OSDMaps that the monitors remove in one step; 0 for no limit";
     "mon_max_osd" Int "10000" live "Largest OSD id plus one";
     "mon_data_avail_warn" Int "30" live "Per cent of free space that warns";
-    "mon_data_avail_crit" Int "5" live "Per cent of free space that is an error";
+    "mon_data_avail_crit" Int "5" live "Per cent of free space at which a monitor stops";
     "mon_data_size_warn" Size "16106127360" live "Size of the store that warns";
+    "mon_scrub_interval" Secs "86400" live "Seconds between scrubs of the monitors' stores; 0 for none";
     "mon_clock_drift_allowed" Float "0.05" live "Seconds that clocks may differ";
     "mon_timecheck_interval" Float "300" live "Seconds between comparisons of the monitors' clocks";
     "mon_timecheck_skew_interval" Float "30" live "The same while one is off";

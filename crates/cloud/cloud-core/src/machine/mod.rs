@@ -531,6 +531,7 @@ impl Machine for Cloud {
     type Effect = CloudEffect;
 
     const NEWEST_LEVEL: u16 = CloudLevel::NEWEST as u16;
+    const SCRUB_LEVEL: u16 = CloudLevel::V6 as u16;
 
     fn level(&self) -> u16 {
         self.state.level().number()
@@ -614,7 +615,13 @@ impl Machine for Cloud {
             }
             Event::JoinRequested { name, node, .. } => {
                 if self.quorum.leads
-                    && members::admit(&self.state.members, &mut self.next.members, &name, node)
+                    && members::admit(
+                        &self.local.members,
+                        &self.state.members,
+                        &mut self.next.members,
+                        &name,
+                        node,
+                    )
                 {
                     out.push(Effect::Admit { name, node });
                 }
@@ -632,7 +639,7 @@ impl Machine for Cloud {
             Event::Closed(GATE) => self.leader_lost(&mut out),
             Event::Opened(session, Edge) => drop(self.sessions.insert(session)),
             Event::Closed(session) => drop(self.sessions.remove(&session)),
-            Event::MemberRefused { .. } | Event::Expelled => {}
+            Event::MemberRefused { .. } | Event::Expelled | Event::Scrubbed(_) => {}
         }
 
         if concerns_members {

@@ -2,6 +2,8 @@
 //!
 //! - **Joining.** The operator adds a record. The first store that asks under its name is written into it,
 //!   and only then let into the log.
+//! - **Repair.** A member whose store was damaged asks with a blank one. That takes the place of the former
+//!   store, which is retired, unless the leader still hears it.
 //! - **Leaving.** The operator marks the record. The leader takes the member out of the log, and then retires
 //!   its store. Not earlier: its vote may be needed for its own removal.
 //!
@@ -58,12 +60,18 @@ pub fn key(secret: &[u8; 32]) -> [u8; 32] {
 }
 
 /// A store asks the leader to be let in. True when it may enter the log.
-pub(crate) fn admit(committed: &Tables, next: &mut Tables, name: &str, node: u64) -> bool {
+pub(crate) fn admit(view: &View, committed: &Tables, next: &mut Tables, name: &str, node: u64) -> bool {
     let Some(member) = next.members.get(name).filter(|m| !m.is_leaving) else { return false };
-    if member.node.is_none() {
+    let is_away = view.in_log.contains(&member.name) && !view.in_quorum.contains(&member.name);
+    let former = member.node;
+    if former.is_none() || (former != Some(node) && is_away) {
         next.members.put(Member { node: Some(node), ..member.clone() });
+        if let Some(node) = former {
+            next.retired.put(Retired { node });
+        }
         return false;
     }
+
     [committed, next].iter().all(|tables| tables.members.get(name).is_some_and(|m| m.node == Some(node)))
 }
 

@@ -59,6 +59,23 @@ fn only_the_first_store_that_asks_under_an_added_name_joins() {
 }
 
 #[test]
+fn a_blank_store_replaces_that_of_a_member_that_has_left_the_quorum() {
+    let mut w = World::new(1);
+    run(&mut w, 0, &add(numbered(2))).unwrap();
+    request_join(&mut w, "b", 7);
+    in_log(&mut w, &["a", "b"]);
+
+    let alone = QuorumInfo::alone("a", 2, Utime::ZERO);
+    w.event(0, Event::Quorum(QuorumInfo { quorum: vec!["a".into(), "b".into()], ..alone.clone() }));
+    assert!(request_join(&mut w, "b", 8).is_empty() && !w.members[0].is_retired(7));
+
+    w.event(0, Event::Quorum(alone));
+    assert!(request_join(&mut w, "b", 8).is_empty(), "its record comes first");
+    assert_eq!(request_join(&mut w, "b", 8), ["+b"]);
+    assert!(w.members[0].is_retired(7));
+}
+
+#[test]
 fn a_store_is_retired_only_when_it_has_left_the_log() {
     let mut w = World::new(1);
     run(&mut w, 0, &add(numbered(2))).unwrap();

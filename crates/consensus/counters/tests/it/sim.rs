@@ -8,6 +8,7 @@
 mod client;
 mod derived;
 mod faults;
+mod scrubs;
 mod transfers;
 mod world;
 

@@ -11,6 +11,7 @@
 
 mod peers;
 mod quorum_side;
+mod scrubs;
 #[cfg(test)]
 mod tests;
 mod transfers;
@@ -20,11 +21,12 @@ use crate::machine::{Effect, Event, LogLevel, Machine, QuorumInfo, SessionId};
 use crate::proxies::{Proxies, is_proxy};
 use crate::transfer::{Incoming, PartRequest, Stage, Sum};
 use crate::wire::{Forward, Gone, Hello, Retired, Route};
-use crate::{Batch, Proposal};
+use crate::{Batch, Checked, Proposal};
 use bytes::Bytes;
 use denc::Features;
 use messages::{Message, Payload};
 use quorum::{Loaded, Moment, NodeId, Persist, Quorum};
+use scrubs::Scrubs;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use types::features::SUPPORTED;
@@ -77,6 +79,11 @@ pub enum Write {
     GiveUpFounding,
     /// This member was removed for good: its store must not be started again.
     Retire,
+    /// Verify the store, and sum up the state as the writes before this one leave it. [`Input::Scrubbed`] with
+    /// this round follows.
+    Scrub(u64),
+    /// The store is damaged for this reason, and must not be started again.
+    MarkDamaged(String),
 }
 
 /// Something that happens to a member.
@@ -106,6 +113,10 @@ pub enum Input<C, E> {
         /// All that is in it.
         sum: Sum,
     },
+    /// An operator asks the leader for a scrub.
+    Scrub,
+    /// The result of [`Write::Scrub`] for this round.
+    Scrubbed(u64, Checked),
     /// The session that we dialed to this member is ready.
     Reached(String),
     /// It ended.
@@ -211,6 +222,7 @@ pub struct Member<M: Machine> {
     outdated: BTreeSet<String>,
     /// Sessions of members that were removed for good. Nothing on them counts.
     retired_sessions: BTreeSet<u64>,
+    scrubs: Scrubs,
     queue: VecDeque<Work<M::Client, M::Event>>,
     outputs: Vec<Output<M::Effect>>,
 }
@@ -253,6 +265,7 @@ impl<M: Machine> Member<M> {
             has_history: loaded.applied > 0,
             outdated: BTreeSet::new(),
             retired_sessions: BTreeSet::new(),
+            scrubs: Scrubs::new(now.steady, loaded.applied),
             queue: VecDeque::new(),
             outputs: Vec::new(),
         })
@@ -305,8 +318,7 @@ impl<M: Machine> Member<M> {
         }
     }
 
-    /// Sets the members by the program's own list. A majority of them must be there before a quorum is
-    /// founded.
+    /// Sets the members by the program's own list. They must be there before a quorum is founded.
     pub fn expect(&mut self, names: BTreeSet<String>) {
         self.expected = names;
     }
@@ -333,6 +345,8 @@ impl<M: Machine> Member<M> {
             Input::Staged(transfer, sum) => self.on_staged(transfer, sum),
             Input::Restored(keys) => self.restored = Some(keys),
             Input::Viewed { transfer, index, sum } => self.viewed(transfer, index, sum),
+            Input::Scrub => self.scrubs.is_wanted = true,
+            Input::Scrubbed(round, checked) => self.scrubbed(round, checked),
             Input::Reached(name) => self.reached(name),
             Input::Lost(name) => self.lost(&name),
             Input::Heard(session, msg) => self.heard(session, &msg),
@@ -340,6 +354,13 @@ impl<M: Machine> Member<M> {
             Input::Retired(by, notice) => self.retire(&by, notice),
         }
 
+        self.work_off_queue();
+        self.lead_scrub();
+        self.work_off_queue();
+        std::mem::take(&mut self.outputs)
+    }
+
+    fn work_off_queue(&mut self) {
         while let Some(work) = self.queue.pop_front() {
             let level = self.level();
             match work {
@@ -347,7 +368,7 @@ impl<M: Machine> Member<M> {
                 Work::Committed(index, p) => self.apply(index, p),
                 Work::Write(w) => {
                     self.has_history |= matches!(w, Write::Found(_));
-                    self.outputs.push(Output::Write(w));
+                    self.store(w);
                 }
             }
 
@@ -357,8 +378,6 @@ impl<M: Machine> Member<M> {
                 }
             }
         }
-
-        std::mem::take(&mut self.outputs)
     }
 
     /// The format level that other members must read.
@@ -432,7 +451,7 @@ impl<M: Machine> Member<M> {
             _ => true,
         });
 
-        self.outputs.push(Output::Write(Write::Apply(index, batch)));
+        self.store(Write::Apply(index, batch));
         effects.into_iter().for_each(|e| self.machine_effect(e));
         for (session, hello) in self.heard.matching(|hello| self.machine.is_retired(hello.node)) {
             self.refuse_retired(session, &hello);

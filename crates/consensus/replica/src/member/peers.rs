@@ -4,6 +4,7 @@
 use super::{Member, Output, Write, message};
 use crate::machine::{Event, LogLevel, Machine};
 use crate::proxies::{Found, is_proxy};
+use crate::scrub::ScrubMessage;
 use crate::transfer::{Part, PartRequest};
 use crate::wire::{FORWARD, Forward, Gone, Hello, Join, Piece, QuorumBytes, Retired, Route, Standing};
 use denc::DencError;
@@ -15,7 +16,8 @@ use types::AddrVec;
 
 /// Until it is let in, a member asks this often.
 const JOIN_INTERVAL: Duration = Duration::from_millis(300);
-/// How long a founder with a majority waits for the other members. One that runs dials several times in it.
+/// How long a founder with an imported state and a majority waits for the other members. One that runs dials
+/// several times in it.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(5);
 /// A voter that reaches a majority has a leader long before this.
 const IGNORED_AFTER: Duration = Duration::from_secs(15);
@@ -97,6 +99,7 @@ impl<M: Machine> Member<M> {
             }
             PartRequest::KIND => self.on_part_request(name, msg.decode()?),
             Part::KIND => self.part(from, msg.decode()?)?,
+            ScrubMessage::KIND => self.on_scrub_message(name, msg.decode()?),
             FORWARD => self.forwarded(from, msg.decode()?),
             Route::KIND => {
                 let r: Route = msg.decode()?;
@@ -282,15 +285,12 @@ impl<M: Machine> Member<M> {
     }
 
     fn reaches_majority(&self) -> bool {
-        let mut voters = self.quorum.members();
-        voters.retain(|member| member.voter);
-
+        let voters = self.voters();
         let reached = voters.iter().filter(|voter| self.reached.contains(&voter.name)).count();
         reached > 0 && reached >= voters.len() / 2
     }
 
-    /// The one who may founds the quorum, once a majority of the expected members has said that there is
-    /// none.
+    /// The one who may founds the quorum, once the expected members have said that there is none.
     pub(super) fn maybe_found(&mut self) {
         if !self.cfg.may_found {
             return;
@@ -314,7 +314,8 @@ impl<M: Machine> Member<M> {
         // The majority may be wiped members of an old quorum, whose survivor has not said hello yet.
         let since = *self.blank_majority_since.get_or_insert(self.now.steady);
         let is_anyone_missing = others + 1 < self.expected.len();
-        if is_anyone_missing && self.now.steady.since(since) < FOUNDING_PATIENCE {
+        let has_waited = self.now.steady.since(since) >= FOUNDING_PATIENCE;
+        if is_anyone_missing && !(has_waited && self.machine.has_imported_state()) {
             return;
         }
 

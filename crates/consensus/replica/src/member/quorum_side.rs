@@ -109,8 +109,16 @@ impl<M: Machine> Member<M> {
             }
             quorum::Effect::Fault(f) => {
                 self.log(LogLevel::Error, format!("quorum: {f}"));
-                if matches!(f, quorum::Fault::LogLost { .. } | quorum::Fault::Diverged { .. }) {
-                    self.broken(f.to_string());
+                match f {
+                    // With fewer voters, the others could not admit a new identity.
+                    quorum::Fault::LogLost { .. } if self.voters().len() >= 3 => {
+                        self.condemn_store(f.to_string())
+                    }
+                    // Of two histories, ours may be the right one.
+                    quorum::Fault::LogLost { .. } | quorum::Fault::Diverged { .. } => {
+                        self.broken(f.to_string())
+                    }
+                    _ => {}
                 }
             }
         }
@@ -135,6 +143,10 @@ impl<M: Machine> Member<M> {
         }
 
         self.write(Write::Apply(c.index, Batch::default()));
+    }
+
+    pub(super) fn voters(&self) -> Vec<quorum::Member> {
+        self.quorum.members().into_iter().filter(|member| member.voter).collect()
     }
 
     pub(super) fn belongs(&self) -> bool {

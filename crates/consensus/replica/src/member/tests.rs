@@ -259,12 +259,40 @@ fn two_wiped_members_found_no_quorum_beside_a_survivor_that_says_hello_last() {
 }
 
 #[test]
-fn a_quorum_is_founded_at_once_with_all_members_and_after_a_while_with_a_majority() {
+fn an_empty_quorum_is_founded_only_with_all_members() {
     let mut a = founder_with_a_majority();
+    for _ in 0..1000 {
+        a.give(Input::Tick);
+    }
+    assert!(!a.member.belongs(), "c may have the cluster's only store");
+
     a.give(Input::Heard(2, message(&Hello { name: "c".into(), node: 7, ..Hello::default() })));
     assert!(a.member.belongs());
+}
 
-    let mut a = founder_with_a_majority();
+/// Continues an earlier cluster.
+struct Rebuilt;
+
+impl Machine for Rebuilt {
+    type Client = Nobody;
+    type Event = ();
+    type Effect = ();
+
+    fn has_imported_state(&self) -> bool {
+        true
+    }
+
+    fn handle(&mut self, _: Utime, _: Event<Nobody, ()>) -> Vec<Effect<Nobody, ()>> {
+        vec![]
+    }
+}
+
+#[test]
+fn an_imported_state_founds_a_quorum_with_a_majority_after_a_while() {
+    let mut a = Alone::founder_of(&["a", "b", "c"], Rebuilt);
+    a.give(Input::Heard(1, message(&Hello { name: "b".into(), node: 6, ..Hello::default() })));
+    assert!(!a.member.belongs());
+
     for _ in 0..100 {
         a.give(Input::Tick);
     }

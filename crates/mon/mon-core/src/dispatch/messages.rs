@@ -8,6 +8,7 @@ use crate::mgr::{self, BEACON_MAX, REPORT_MAX};
 use crate::osd::{Limping, publish};
 use crate::response::Response;
 use crate::session::Session;
+use crate::staleness::has_own_store;
 use crate::state::{PendingState, View, Work};
 use crate::volatile::VolatileState;
 use denc::DencError;
@@ -15,7 +16,7 @@ use messages::limping::MOsdLatency;
 use messages::silence::MOsdSilence;
 use messages::{
     MGetPoolStats, MGetPoolStatsReply, MLog, MLogAck, MMonGetVersion, MMonGetVersionReply, MMonMgrReport,
-    MOsdBoot, MOsdFailure, MPing, MStatfs, MStatfsReply, Message, PaxosHeader, Payload, kinds,
+    MOsdBeacon, MOsdBoot, MOsdFailure, MPing, MStatfs, MStatfsReply, Message, PaxosHeader, Payload, kinds,
 };
 use mgr_core::pgmap::PgMap;
 use mgr_core::{ManagerEffects, Sender, space};
@@ -160,6 +161,7 @@ impl MonCore {
             kinds::LOLIGO_OSD_SILENCE => self.silence_report(id, msg.decode()?),
             kinds::LOLIGO_OSD_LATENCY => return Ok(self.latency_report(id, &msg.decode()?)),
             kinds::OSD_BOOT => return Ok(self.boot(id, msg.decode()?)),
+            kinds::OSD_BEACON => return Ok(self.beacon(id, msg.decode()?)),
             kinds::MGR_OPEN | kinds::MGR_REPORT | kinds::MGR_CLOSE | kinds::PG_STATS => {
                 return self.for_manager(id, msg);
             }
@@ -172,7 +174,6 @@ impl MonCore {
                     | kinds::OSD_MARK_ME_DOWN
                     | kinds::OSD_MARK_ME_DEAD
                     | kinds::OSD_FULL
-                    | kinds::OSD_BEACON
                     | kinds::OSD_PGTEMP
                     | kinds::OSD_PG_READY_TO_MERGE
                     | kinds::OSD_PG_CREATED => of_osd(v, work, s, msg),
@@ -218,6 +219,11 @@ impl MonCore {
     fn boot(&mut self, id: SessionId, m: MOsdBoot) -> Response {
         let Some(s) = self.volatile.sessions.get(&id) else { return Response::Nothing };
         let Some(from) = s.osd_id().map(OsdId) else { return Response::Nothing };
+        let newest = m.superblock.newest_map.0.into();
+        if has_own_store(&self.view, from, &m) && self.volatile.staleness.osd_has(&self.view, from, newest) {
+            return Response::Nothing;
+        }
+
         if self.volatile.silences.holds_out(&self.view, &self.volatile.manager.pgmap, from, &m) {
             return Response::Nothing;
         }
@@ -228,6 +234,18 @@ impl MonCore {
         }
 
         osd.boot(&self.view, mon.level(), s, from, m)
+    }
+
+    /// Only an OSD that has booted sends beacons, and a foreign store does not boot.
+    fn beacon(&mut self, id: SessionId, m: MOsdBeacon) -> Response {
+        let v = &self.view;
+        let Some(s) = self.volatile.sessions.get(&id) else { return Response::Nothing };
+        let Some(from) = s.osd_id().map(OsdId) else { return Response::Nothing };
+        if self.volatile.staleness.osd_has(v, from, m.paxos.version) {
+            return Response::Nothing;
+        }
+
+        self.work.pending(v).osd.beacon(v, s, from, m)
     }
 
     /// A message for the built-in manager.
@@ -286,7 +304,6 @@ fn of_osd(v: &View, work: &mut Work, s: &Session, msg: &Message) -> Result<Respo
         kinds::OSD_MARK_ME_DOWN => osd.mark_me_down(v, s, from, msg.decode()?),
         kinds::OSD_MARK_ME_DEAD => osd.mark_me_dead(v, from, msg.decode()?),
         kinds::OSD_FULL => osd.full(v, s, from, msg.decode()?),
-        kinds::OSD_BEACON => osd.beacon(v, s, from, msg.decode()?),
         kinds::OSD_PGTEMP => osd.pgtemp(v, s, from, msg.decode()?),
         kinds::OSD_PG_READY_TO_MERGE => osd.ready_to_merge(v, s, from, msg.decode()?),
         kinds::OSD_PG_CREATED => osd.pg_created(v, from, msg.decode()?),

@@ -4,7 +4,7 @@
 use crate::authz;
 use crate::config::ConfigLocation;
 use crate::core::MonCore;
-use crate::event::{LogLevel, MonEffect, Role, SessionId};
+use crate::event::{MonEffect, Role, SessionId};
 use crate::log::parse_level;
 use crate::mgr::subs::{self, DIGEST};
 use crate::session::{SUBS_MAX, Session};
@@ -19,7 +19,7 @@ use replica::Batch;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::OsdId;
-use types::logentry::{LogEntry, LogPrio};
+use types::logentry::LogEntry;
 
 impl MonCore {
     /// Follows the new state, and tells the subscribers. `log` are the entries of the cluster log that are
@@ -123,18 +123,11 @@ impl MonCore {
         let maps = &mut self.published.maps;
         let keys = self.published.keys;
 
-        if let (Some(osd), Some(sub)) = (s.osd_id(), m.what.get("osdmap"))
-            && sub.start > u64::from(v.osd.map.epoch.0) + 1
+        // A subscription names no cluster, so it counts only from a process that has booted here.
+        if let (Some(osd), Some(sub)) = (s.osd_id().map(OsdId), m.what.get("osdmap"))
+            && s.is_current(&v.osd.map, osd)
         {
-            let line = format!(
-                "osd.{osd} has OSDMap e{}, but the monitors' newest is e{}: their store is older than the OSDs. \
-                 Stop them, and use a newer store or `loligo mon rebuild`",
-                sub.start - 1,
-                v.osd.map.epoch
-            );
-            v.note(LogLevel::Error, line.clone());
-            v.clog(LogPrio::ERROR, line.clone());
-            self.volatile.staleness.osd_is_ahead(v, OsdId(osd), sub.start - 1, line);
+            self.volatile.staleness.osd_has(v, osd, sub.start.saturating_sub(1));
         }
 
         let mut digest = None;

@@ -53,6 +53,7 @@ fn handlers() -> BTreeMap<&'static str, Run> {
         mgr::commands::COMMANDS,
         mon::commands::COMMANDS,
         mon::level::COMMANDS,
+        mon::scrub::COMMANDS,
         mon::tell::COMMANDS,
         osd::commands::map::COMMANDS,
         osd::commands::blocklist::COMMANDS,

@@ -88,6 +88,7 @@ impl MonCore {
         self.follow_osdmap();
         self.volatile.silences = Default::default();
         self.volatile.limping = Default::default();
+        self.volatile.last_scrub = Default::default();
 
         let own = &self.view.cfg.name;
         self.members.reports.retain(|name, _| name == own);

@@ -12,6 +12,7 @@ pub(crate) fn checks(v: &View, volatile: &VolatileState) -> HealthCheckMap {
     let mut b = HealthCheckMap::default();
     mon::checks(v, &mut b);
     volatile.probes.checks(v, &mut b);
+    volatile.last_scrub.checks(v, &mut b);
     osd::health::checks(v, &volatile.manager.pgmap, &mut b);
     volatile.stalls.checks(v, &mut b);
     volatile.silences.checks(v, &mut b);

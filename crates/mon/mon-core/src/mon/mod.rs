@@ -5,6 +5,7 @@ mod health;
 pub(crate) mod injection;
 pub(crate) mod level;
 pub(crate) mod probes;
+pub(crate) mod scrub;
 mod state;
 pub(crate) mod tell;
 

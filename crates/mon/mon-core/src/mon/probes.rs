@@ -337,7 +337,7 @@ impl Probes {
         let mut found: BTreeMap<&str, Vec<(String, String)>> = BTreeMap::new();
         for (name, m) in self.probed(v) {
             let s = &m.store;
-            if let Some(percent) = (s.avail_bytes as u128 * 100).checked_div(s.total_bytes.into()) {
+            if let Some(percent) = s.avail_percent() {
                 let code = match percent as f64 {
                     p if p <= crit => Some("MON_DISK_CRIT"),
                     p if p <= warn => Some("MON_DISK_LOW"),

@@ -1,12 +1,12 @@
 //! A map that is injected into a stopped monitor's store holds from its start on, and is committed once.
 
 use mon_core::testing::{Disk, World};
-use mon_core::{InjectError, MonEvent, Role, StoredMonMap};
+use mon_core::{InjectError, Role, StoredMonMap};
 use replica::Machine;
 use types::monmap::MonMap;
 
 /// mon.a, whose map also has b and c.
-fn one_of_three() -> World {
+pub fn one_of_three() -> World {
     let mut w = World::new(1);
     for (name, port) in [("b", 3301), ("c", 3302)] {
         let add = format!(r#"{{"prefix":"mon add","name":"{name}","addr":"127.0.0.1:{port}"}}"#);
@@ -56,56 +56,4 @@ fn a_map_that_cannot_be_this_monitors_is_refused() {
     let mut blank = stored.map().clone();
     blank.mons.get_mut("c").unwrap().public_addrs.0.clear();
     assert_eq!(stored.check("a", &blank), Err(InjectError::NoAddress("c".into())));
-}
-
-#[test]
-fn an_osd_that_is_ahead_of_the_monitors_is_reported() {
-    let mut w = World::new(1);
-    let next = u64::from(w.core.osdmap().epoch.0) + 1;
-    let osd = w.open(Role::Mon, "osd.0", 7000, "allow *");
-    for (start, is_reported) in [(next, false), (next + 1, true)] {
-        w.subscribe(osd, "osdmap", start);
-        assert_eq!(w.lines.iter().any(|l| l.contains("their store is older than the OSDs")), is_reported);
-    }
-}
-
-/// One of three monitors, which this OSD has told of the next map. Only osd.0 is up.
-fn told_of_the_next_map_by(osd: &str) -> World {
-    let mut w = one_of_three();
-    let session = w.open(Role::Mon, osd, 7000, "allow *");
-    w.subscribe(session, "osdmap", u64::from(w.core.osdmap().epoch.0) + 2);
-    w
-}
-
-fn is_stale_after(w: &mut World, ticks: u32) -> bool {
-    for _ in 0..ticks {
-        w.advance(1);
-    }
-    w.core.staleness().is_some()
-}
-
-#[test]
-fn one_of_several_monitors_is_stale_when_it_serves_on_without_an_osds_map() {
-    let mut w = told_of_the_next_map_by("osd.0");
-    assert!(!is_stale_after(&mut w, 1));
-
-    w.event(MonEvent::Readable(false));
-    assert!(!is_stale_after(&mut w, 4));
-
-    w.event(MonEvent::Readable(true));
-    assert!(is_stale_after(&mut w, 2));
-}
-
-#[test]
-fn a_monitor_that_catches_up_is_not_stale() {
-    let mut w = told_of_the_next_map_by("osd.0");
-    assert!(!is_stale_after(&mut w, 1));
-
-    assert_eq!(w.command(Role::Mon, r#"{"prefix":"osd set","key":"noout"}"#).0, 0);
-    assert!(!is_stale_after(&mut w, 10));
-}
-
-#[test]
-fn an_osd_that_is_not_up_stops_no_quorum() {
-    assert!(!is_stale_after(&mut told_of_the_next_map_by("osd.7"), 10));
 }

@@ -48,6 +48,7 @@ mod removal_advice;
 mod remove_snaps;
 mod services;
 mod silences;
+mod staleness;
 mod store_alerts;
 mod temps;
 mod tiers;

@@ -22,6 +22,10 @@ pub fn for_check(code: &str) -> &'static str {
              page on troubleshooting has the remedy."
         }
         "MON_SLOW" => "Check the monitor's disk and network. Give it a disk that no OSD keeps busy.",
+        "MON_STORE_DAMAGED" => {
+            "Do not restart the monitor. Save the keys with `ceph config-key dump` and `ceph auth export` now, \
+             then follow the manual's page on recovery."
+        }
         "MGR_DOWN" => "Start a manager. Data is served without one, but statistics stand still.",
         "AUTH_BAD_CAPS" => "Give the named user valid caps by `ceph auth caps USER CAPS`.",
         "OSD_DOWN" => {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use counters::{Caller, Counters, Nothing};
 use replica::{Batch, Effect, Event, Machine, encoded};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use types::Utime;
 
 const SUM: &str = "derived/sum";
@@ -18,6 +19,11 @@ impl Machine for Deriving {
     type Client = Caller;
     type Event = Nothing;
     type Effect = Nothing;
+
+    /// Scrubs run under every fault, and must never find a difference that is none.
+    fn scrub_interval(&self) -> Duration {
+        Duration::from_secs(1)
+    }
 
     fn handle(&mut self, now: Utime, event: Event<Caller, Nothing>) -> Vec<Effect<Caller, Nothing>> {
         let committed = if let Event::Committed(p) = &event { Some(p.batch.clone()) } else { None };

@@ -76,6 +76,8 @@ pub enum Ev {
     Timer(usize, u64),
     Synced(usize, u64),
     Start(usize),
+    /// The member has marked its store as damaged.
+    Replace(usize),
     Dial(usize, u64, usize),
     /// A message on a link.
     Arrives(u64, Message),
@@ -229,6 +231,7 @@ impl World {
             }
             Ev::Synced(slot, incarnation) => self.synced(slot, incarnation),
             Ev::Start(slot) => self.start(slot),
+            Ev::Replace(slot) => self.replace_store(slot),
             Ev::Dial(slot, incarnation, to) => self.dial(slot, incarnation, to),
             Ev::Arrives(link, msg) => {
                 if let Some(Link { to, incarnations, .. }) = self.links.get(&link) {
@@ -439,6 +442,11 @@ impl World {
         let Some(m) = &mut n.member else { return };
         let outputs = m.handle(now, input);
         let at = m.deadline(now.steady).0;
+        if outputs.iter().any(|o| matches!(o, Output::Write(Write::MarkDamaged(_)))) {
+            self.crash(slot);
+            return self.push(MS, Ev::Replace(slot));
+        }
+
         for o in outputs {
             self.output(slot, o);
         }
