@@ -79,6 +79,11 @@ impl Rank {
             last_tick: now,
             last_sweep: now,
         };
+        #[cfg(feature = "planted")]
+        if planted!(rank.state, TrustInodeTable) {
+            rank.state.store.plant_trust_in_inode_table();
+        }
+
         rank.handle(now, RankEvent::Flush, out);
         rank
     }
@@ -266,6 +271,7 @@ impl Rank {
                 state.effects.push(RankEffect::RemoveSnaps(Message::new(&request, denc::Features::ALL)));
             }
             Output::Trimmed => {}
+            Output::Repaired(what) => state.log(Level::WARN, what),
             Output::Damage(damage) => {
                 let path = damage.path.escape_ascii();
                 let answer = damage.errno.map_or(String::new(), |errno| format!(": an OSD answered {errno}"));

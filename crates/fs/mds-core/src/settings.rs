@@ -85,6 +85,8 @@ pub enum Planted {
     EvictSlowWriter,
     /// A dead writer's size is not recovered if the file is being truncated.
     SkipProbeAfterTruncation,
+    /// A table of inode numbers that has gone back to an older version is used as it is.
+    TrustInodeTable,
 }
 
 impl Default for Settings {

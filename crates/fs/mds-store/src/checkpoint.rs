@@ -56,6 +56,7 @@ impl Store {
 
     pub(crate) fn step_checkpoint(&mut self) {
         if self.tables.must_save_sessions() {
+            self.journal_tables();
             self.save_sessions();
         }
 
@@ -64,6 +65,7 @@ impl Store {
         {
             self.checkpoint.boundary = Some(boundary);
             self.repeat_unfinished(boundary);
+            self.journal_tables();
             self.save_tables();
         }
 
@@ -250,7 +252,7 @@ impl Store {
         }
     }
 
-    fn save_tables(&mut self) {
+    pub(crate) fn save_tables(&mut self) {
         for ino in std::mem::take(&mut self.cache.dirty_bases) {
             self.write_record(ino.base_object(), &BaseInode(self.cache.cached(ino).record.clone()));
         }

@@ -42,6 +42,7 @@ mod replay;
 mod scrub;
 mod snapshots;
 mod split;
+mod stale_tables;
 mod state;
 mod step;
 mod tables;

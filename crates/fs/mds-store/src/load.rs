@@ -208,6 +208,10 @@ impl Store {
                 let ino = record.inode.ino;
                 let truncating = record.inode.rare.truncate_pending > 0;
                 self.cache.insert(dir, &key, first, record, &alternate_name);
+                if self.phase == Phase::Active {
+                    self.check_number(ino);
+                }
+
                 // Only a reset of the journal leaves a truncation that no event has.
                 if truncating && last == SnapId::HEAD {
                     self.start_cut(ino, Seq::NONE);

@@ -8,7 +8,7 @@ use crate::io::{Io, LogId, Opening, Purpose, request};
 use crate::log::Reader;
 use crate::output::{Failure, Miss, Output, Seq};
 use crate::state::{Phase, Store};
-use crate::tables::Session;
+use crate::tables::{FREE_INOS_MIN, Session};
 use bytes::Bytes;
 use denc::Decode;
 use fs_types::stored::{BaseInode, InoTable, JournalPointer, SessionMapHeader, SessionRecord, SnapTable};
@@ -16,8 +16,6 @@ use fs_types::{ClientId, DirFrag, Ino};
 use rados_core::{Answer, Op, op};
 use types::Errno;
 
-/// A table with fewer free numbers is not that of a file system: each begins with 2^40.
-const FREE_INOS_MIN: u64 = 1 << 32;
 /// Sessions in one read.
 const SESSIONS_PER_READ: u64 = 1024;
 
@@ -213,6 +211,10 @@ impl Store {
     }
 
     fn journal_replayed(&mut self, end: u64) -> Result<(), Failure> {
+        if let Some(failure) = self.replay.snap_table_failure.take() {
+            return Err(failure);
+        }
+
         self.journal.log.set_end(end)?;
         if self.journal.segments.is_empty() {
             (self.io.last, self.io.durable) = (Seq(end), Seq(end));
@@ -279,6 +281,7 @@ impl Store {
         if misses.iter().all(Option::is_none) {
             self.phase = Phase::Active;
             self.start_segment();
+            self.recover_tables();
             self.recover_splits();
             self.recover_snap_changes();
             self.resume_truncations();

@@ -66,6 +66,8 @@ pub enum Output {
     Trimmed,
     /// A new entry in the table of damage.
     Damage(Damage),
+    /// The store has corrected a table by itself. The text is for the cluster log.
+    Repaired(String),
     /// The store has stopped for good.
     Failed(Failure),
 }

@@ -69,11 +69,18 @@ impl Store {
                 self.tables.free_inos(&purged.inos, purged.inotable_version);
             }
             Event::TableServer(step) if step.table == u16::from(SNAP_TABLE) => {
-                self.tables.apply_snaps(&step, &self.config.data_pools)?;
+                if self.replay.snap_table_failure.is_none() {
+                    self.replay.snap_table_failure =
+                        self.tables.apply_snaps(&step, &self.config.data_pools).err();
+                }
             }
             Event::TableClient(ack) => _ = self.replay.agreed.remove(&ack.tid),
-            Event::ResetJournal(_) => self.tables.reset(),
-            Event::TableServer(_) | Event::NoOp(_) | Event::SubtreeMapTest(_) => {}
+            Event::ResetJournal(_) => {
+                self.tables.reset();
+                self.scrub.wants_number_check = true;
+            }
+            Event::NoOp(no_op) => self.replay_tables(&no_op.padding)?,
+            Event::TableServer(_) | Event::SubtreeMapTest(_) => {}
             Event::Segment(_) | Event::Lid(_) => {}
             Event::Other { code, .. } if EVENTS_OF_PEERS.contains(&code) => return Err(several_ranks()),
             Event::Other { code, .. } => {

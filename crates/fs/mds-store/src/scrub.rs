@@ -1,5 +1,5 @@
-//! Walks over directories in the background: the scrub, the scan of the strays, and the sweep after a
-//! snapshot's removal.
+//! Walks over directories in the background: the scrub, the scan of the strays, the sweep after a
+//! snapshot's removal, and the check of all inodes' numbers.
 //!
 //! A scrub reads every fragment, compares its sums with its names and the directory's with its fragments',
 //! and reads every backtrace. It repairs sums and backtraces. What cannot be read is for `cephfs-data-scan`.
@@ -144,6 +144,11 @@ impl Store {
     }
 
     pub(crate) fn step_walks(&mut self) {
+        let is_checking = self.scrub.walks.iter().any(|walk| walk.kind == WalkKind::Numbers);
+        if std::mem::take(&mut self.scrub.wants_number_check) && !is_checking {
+            self.start_walk(WalkKind::Numbers, [Ino::ROOT, Ino::MDS_DIR]);
+        }
+
         let mut walks = std::mem::take(&mut self.scrub.walks);
 
         // Sweeps run one after the other, since a schedule may remove hundreds of snapshots at once.
@@ -205,6 +210,7 @@ impl Store {
             entries.map(|(.., entry)| entry.ino).filter(|i| !self.cache.cached(*i).purging).collect();
         match walk.kind {
             WalkKind::Strays => self.io.outputs.extend(inodes.iter().copied().map(Output::Stray)),
+            WalkKind::Numbers => inodes.iter().for_each(|ino| self.push_directory(walk, *ino)),
             WalkKind::Sweep { since } => {
                 self.propagate_stats();
                 self.drop_stale_versions(at);

@@ -6,7 +6,7 @@ use crate::damage::{Damage, DamageKind, DamageTable};
 use crate::directory::Name;
 use crate::io::{Io, LogId};
 use crate::log::{Log, Reader};
-use crate::output::{Output, Seq, Wait};
+use crate::output::{Failure, Output, Seq, Wait};
 use crate::tables::Tables;
 use bytes::Bytes;
 use fs_types::stored::{PurgeAction, PurgeItem};
@@ -95,6 +95,10 @@ pub(crate) struct Replay {
     pub left_behind: BTreeMap<Ino, OldName>,
     /// Numbers under which a dead client of stock's MDS may have written objects.
     pub delegated: IntervalSet,
+    /// An event did not fit the table of snapshots. A later copy of the tables clears this.
+    pub snap_table_failure: Option<Failure>,
+    /// The objects of the tables that a copy has corrected.
+    pub stale_tables: BTreeSet<&'static str>,
 }
 
 /// A replayed name that only snapshots see.
@@ -265,6 +269,8 @@ pub(crate) enum WalkKind {
     },
     /// Reports the strays.
     Strays,
+    /// Only loads, which checks each inode's number.
+    Numbers,
     /// Drops the old names of removed snapshots, in directories that changed since this time.
     Sweep {
         since: Utime,
@@ -284,6 +290,8 @@ pub(crate) struct Scrub {
     pub walks: Vec<Walk>,
     /// Another scan of the strays follows the one that runs.
     pub rescans_strays: bool,
+    /// The table of inode numbers is in doubt, so all directories are to be loaded.
+    pub wants_number_check: bool,
     /// Pinned inodes whose backtraces are to be read, and whether a wrong one is to be repaired.
     pub backtraces: VecDeque<(Ino, bool)>,
     /// Those that are being read, each also with the version of its backtrace.

@@ -18,6 +18,8 @@ const UNSAVED_REQUESTS_MAX: usize = 1 << 20;
 
 /// The numbers that stock leaves out after a reset of the journal, since lost events may have used them.
 const SKIPPED_AT_RESET: u64 = 10_000_000;
+/// A table with fewer free numbers is not that of a file system: each begins with 2^40.
+pub(crate) const FREE_INOS_MIN: u64 = 1 << 32;
 
 #[derive(Default)]
 pub(crate) struct Session {
@@ -32,6 +34,8 @@ pub(crate) struct Tables {
     pub snaps: SnapTable,
     pub sessions: BTreeMap<ClientId, Session>,
     pub sessions_version: u64,
+    /// The numbers that all sessions have, once the store is open.
+    preallocated: IntervalSet,
     /// The last event that changed the table of snapshots.
     pub last_snap_change: Seq,
     /// The versions that were last read or written.
@@ -40,6 +44,8 @@ pub(crate) struct Tables {
     pub dirty_sessions: BTreeSet<ClientId>,
     /// At most so many finished requests are in those.
     pub unsaved_requests: usize,
+    #[cfg(feature = "planted")]
+    pub is_trusted: bool,
 }
 
 #[derive(Default)]
@@ -78,6 +84,40 @@ impl Tables {
         self.dirty_sessions.len() >= DIRTY_SESSIONS_MAX || self.unsaved_requests >= UNSAVED_REQUESTS_MAX
     }
 
+    pub fn collect_preallocated(&mut self) {
+        self.preallocated = IntervalSet::new();
+        for session in self.sessions.values() {
+            self.preallocated.union_with(&session.record.preallocated);
+        }
+    }
+
+    /// True when a new inode may get this number.
+    pub fn is_unused(&self, ino: Ino) -> bool {
+        self.inos.state.free.contains(ino.0) || self.preallocated.contains(ino.0)
+    }
+
+    /// An inode has this number, although it counts as unused. Numbers are given out in ascending order, so
+    /// all lower ones and many higher ones may be in use too, and the sessions may have got some of those.
+    pub fn retire_numbers_near(&mut self, ino: Ino) {
+        let free = &mut self.inos.state.free;
+        free.remove(ino.0);
+
+        // A damaged inode can have any number, which must not empty the table.
+        let mut higher = free.clone();
+        higher.remove_range(0, ino.0.saturating_add(SKIPPED_AT_RESET));
+        if higher.len() >= 2 * FREE_INOS_MIN {
+            *free = higher;
+        }
+
+        for (client, session) in &mut self.sessions {
+            session.record.preallocated = IntervalSet::new();
+            self.dirty_sessions.insert(*client);
+        }
+        self.preallocated = IntervalSet::new();
+        self.inos.version = self.inos.version.wrapping_add(1);
+        self.sessions_version = self.sessions_version.wrapping_add(1);
+    }
+
     /// An open session, for a change that is to be stored.
     pub fn session_mut(&mut self, client: ClientId) -> Option<&mut Session> {
         let session = self.sessions.get_mut(&client)?;
@@ -105,6 +145,8 @@ impl Tables {
         {
             session.record.preallocated.remove(blob.used_preallocated_ino.0);
             session.record.preallocated.union_with(&blob.preallocated_inos);
+            self.preallocated.remove(blob.used_preallocated_ino.0);
+            self.preallocated.union_with(&blob.preallocated_inos);
         }
 
         let created =
@@ -131,8 +173,8 @@ impl Tables {
             if event.open {
                 let record = &mut self.sessions.entry(client).or_default().record;
                 (record.inst, record.metadata) = (event.inst.clone(), event.metadata.clone());
-            } else {
-                self.sessions.remove(&client);
+            } else if let Some(session) = self.sessions.remove(&client) {
+                self.preallocated.subtract(&session.record.preallocated);
             }
         }
 

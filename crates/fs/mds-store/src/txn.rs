@@ -155,26 +155,19 @@ impl<'a> Txn<'a> {
 
     /// Takes a number for a client, once in a transaction: `wanted`, if its session has that one.
     pub fn allocate(&mut self, client: ClientId, wanted: Option<Ino>) -> Allocation {
-        let Store { tables, cache, io, config, .. } = &mut *self.store;
+        let Store { tables, io, config, .. } = &mut *self.store;
         let blob = &mut self.blob;
         let session = tables.sessions.get_mut(&client);
 
-        // A number that a cached inode has is in a table only after damage. It is passed over.
-        let unused = |ino: &Ino| cache.node(*ino).is_none();
         let preallocated = session.as_ref().and_then(|session| {
             let numbers = &session.record.preallocated;
-            let mut all = numbers.iter().flat_map(|(start, len)| start..start.saturating_add(len)).map(Ino);
-            wanted.map_or_else(
-                || all.find(unused),
-                |ino| Some(ino).filter(|i| numbers.contains(i.0) && unused(i)),
-            )
+            match wanted {
+                Some(ino) => numbers.contains(ino.0).then_some(ino),
+                None => numbers.first().map(Ino),
+            }
         });
 
-        let free = &mut tables.inos.state.free;
-        while let Some(ino) = free.first().filter(|ino| !unused(&Ino(*ino))) {
-            free.remove(ino);
-        }
-
+        let free = &tables.inos.state.free;
         let ino = preallocated.or(free.first().map(Ino)).expect("the table has numbers for centuries");
         let mut ino_steps = 0;
         let mut session_steps = 0;

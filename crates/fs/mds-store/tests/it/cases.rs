@@ -45,11 +45,11 @@ fn events(lab: &Lab) -> Vec<(usize, Event)> {
     std::iter::from_fn(next).collect()
 }
 
-fn journal_bytes(lab: &mut Lab) -> &mut Vec<u8> {
+pub fn journal_bytes(lab: &mut Lab) -> &mut Vec<u8> {
     &mut lab.rados.object_mut(METADATA, JOURNAL.0).unwrap().data
 }
 
-fn append(lab: &mut Lab, event: &Event) {
+pub fn append(lab: &mut Lab, event: &Event) {
     let mut e = Encoder::new(Features::ALL);
     write_entry(&mut e, JOURNAL.1 + journal_bytes(lab).len() as u64, event);
     journal_bytes(lab).extend(e.as_slice());

@@ -6,3 +6,4 @@ mod lab;
 mod model;
 mod random;
 mod refusals;
+mod stale_tables;
