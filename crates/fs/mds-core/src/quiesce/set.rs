@@ -10,6 +10,8 @@ use types::Errno;
 
 /// Of one set, with those that are excluded.
 const MEMBERS_MAX: usize = 10_000;
+/// For so long a release may be repeated, as ceph-csi does when it retries a call.
+const RELEASE_RETRY_TIME: Duration = Duration::from_secs(600);
 
 pub(super) type Failure = (Errno, String);
 
@@ -90,6 +92,8 @@ pub(super) struct Set {
     members: BTreeMap<String, Member>,
     /// Why it has failed or timed out.
     cause: String,
+    /// Somebody has tried to begin it again since its release, and has got no pause.
+    is_reused: bool,
 }
 
 /// To a tenth, as stock prints it.
@@ -106,6 +110,7 @@ impl Set {
             expiration: Duration::ZERO,
             members: BTreeMap::new(),
             cause: String::new(),
+            is_reused: false,
         }
     }
 
@@ -136,7 +141,11 @@ impl Set {
     /// Carries out a request that is a change. True if the set differs afterwards.
     pub fn apply(&mut self, request: &QuiesceRequest, now: Duration) -> Result<bool, Failure> {
         let is_allowed = match (request.operation, self.state()) {
-            (Operation::Release, SetState::Released) => return Ok(false),
+            (Operation::Release, SetState::Released) => return self.repeat_release(now).map(|()| false),
+            (Operation::Include, SetState::Released) => {
+                self.is_reused = true;
+                false
+            }
             (Operation::Release, state) => matches!(state, SetState::Quiesced | SetState::Releasing),
             (Operation::Include, SetState::Releasing) => false,
             (Operation::Reset, _) => true,
@@ -163,6 +172,19 @@ impl Set {
         Ok(self.change_members(request, now) || has_new_times)
     }
 
+    /// A release that succeeds vouches for a pause, so only a retry of the real one may succeed.
+    fn repeat_release(&self, now: Duration) -> Result<(), Failure> {
+        let age = now.saturating_sub(self.stage.since);
+        if self.is_reused || age > RELEASE_RETRY_TIME {
+            let seconds = age.as_secs();
+            let why =
+                format!("the set was released {seconds} s ago, and has paused nothing since: use a new id");
+            return Err((Errno::EPERM, why));
+        }
+
+        Ok(())
+    }
+
     fn change_members(&mut self, request: &QuiesceRequest, now: Duration) -> bool {
         let restarts = request.operation == Operation::Reset && self.state() > SetState::Quiesced;
         let start = Stage { state: SetState::Quiescing, since: now };
@@ -170,6 +192,7 @@ impl Set {
         if restarts {
             self.stage = start;
             self.cause.clear();
+            self.is_reused = false;
         }
 
         for (root, member) in &mut self.members {

@@ -392,3 +392,22 @@ fn a_thousand_sets_are_remembered() {
     let (_, sets) = lab.answer(ticket).unwrap();
     assert_eq!(["s", "1", "2", "1000"].map(|id| sets[id].is_object()), [true, false, true, true]);
 }
+
+#[test]
+fn the_release_of_an_earlier_runs_id_is_refused() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["a"]);
+    lab.pause_fully(&["a"]);
+    lab.expect(release(), OK, "RELEASED");
+    lab.expect(release(), OK, "RELEASED");
+
+    lab.expect(json!({"roots": ["a"], "await": true}), Some(Errno::EPERM), "RELEASED");
+    lab.expect(release(), Some(Errno::EPERM), "RELEASED");
+
+    // The next run's first command may not even have reached the MDS.
+    lab.expect(json!({"roots": ["a"], "reset": true, "await": true}), OK, "QUIESCED");
+    lab.expect(release(), OK, "RELEASED");
+    lab.expect(release(), OK, "RELEASED");
+    lab.wait(601);
+    lab.expect(release(), Some(Errno::EPERM), "RELEASED");
+}
