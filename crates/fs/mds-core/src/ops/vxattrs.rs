@@ -8,11 +8,17 @@ use super::path::{refuse_if, touch};
 use crate::access::Access;
 use crate::blocked::Stop;
 use crate::context::{Context, Reply};
-use crate::realm_tree::subvolume_of;
+use crate::realm_tree::{is_global, subvolume_of};
 use crate::realms;
 use fs_types::client::{MClientRequest, VxattrValue};
 use fs_types::{Caps, Ino, InodeRare, RealmFlags};
-use types::{Epoch, Errno};
+use mds_store::Miss;
+use types::{Epoch, Errno, SnapId};
+
+/// The most names that one request searches for hard links. It holds up all others meanwhile.
+const SEARCHED_NAMES_MAX: u64 = 100_000;
+/// The search must fit into the cache, so it takes at most one name for so many of the cache's bytes.
+const CACHE_BYTES_PER_SEARCHED_NAME: u64 = 4096;
 
 /// A virtual xattr. The text is the field after the dot; it is empty for the whole.
 #[derive(Clone, Copy)]
@@ -214,6 +220,49 @@ fn set_subvolume(cx: &mut Context, request: &MClientRequest, dir: Ino, on: bool)
     }
 
     refuse_if(on && subvolume_of(&cx.state.store, dir).is_some(), Errno::EINVAL)?;
+    if !on && subvolume_of(&cx.state.store, dir) == Some(dir) {
+        refuse_hard_links(cx, dir)?;
+    }
+
     let others = cx.node(dir)?.realm().map_or(RealmFlags::NONE, |realm| realm.flags & !RealmFlags::SUBVOLUME);
     set_policy(cx, request, dir, Some(others | RealmFlags::SUBVOLUME.when(on)), |_| {})
+}
+
+/// The files with several names in a subvolume are not in the global realm. Without the mark, a snapshot
+/// further down could hold only the second name of one, and its writers would keep no data for that snapshot.
+fn refuse_hard_links(cx: &mut Context, subvolume: Ino) -> Result<(), Stop> {
+    let limit = SEARCHED_NAMES_MAX.min(cx.state.settings.store.cache_bytes / CACHE_BYTES_PER_SEARCHED_NAME);
+    let store = &mut cx.state.store;
+    let mut names = 0;
+    let mut wait = None;
+
+    let mut fragments = vec![(subvolume, 0)];
+    while let Some((dir, hash)) = fragments.pop() {
+        let frag = match store.load_fragment(dir, hash) {
+            Ok(frag) => frag,
+            Err(miss @ Miss::Wait(_)) => {
+                // The other loads begin too, so that the request runs again only a few times.
+                wait = Some(miss);
+                continue;
+            }
+            Err(miss) => return Err(miss.into()),
+        };
+        if !frag.is_rightmost() {
+            fragments.push((dir, frag.last() + 1));
+        }
+
+        for (.., entry) in store.entries(dir, frag, SnapId::HEAD, 0) {
+            names += 1;
+            refuse_if(names > limit, Errno::ENOTEMPTY)?;
+
+            let Some(node) = store.node(entry.ino) else { continue };
+            if node.inode().mode.is_dir() {
+                fragments.push((entry.ino, 0));
+            } else {
+                refuse_if(node.inode().nlink > 1 && !node.realm().is_some_and(is_global), Errno::EMLINK)?;
+            }
+        }
+    }
+
+    wait.map_or(Ok(()), |miss| Err(miss.into()))
 }

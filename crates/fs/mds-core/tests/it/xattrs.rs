@@ -124,6 +124,30 @@ fn nothing_crosses_the_boundary_of_a_subvolume() {
     lab.two(Op::Link, "v/f", "v/inner/f").unwrap();
     lab.run(Op::Mksnap, "v/.snap/s").unwrap();
     lab.two(Op::Rename, "v", "w").unwrap();
+    lab.run(Op::Unlink, "w/inner/f").unwrap();
     lab.setxattr("w", "ceph.dir.subvolume", "0").unwrap();
     lab.two(Op::Rename, "w/f", "f").unwrap();
+}
+
+#[test]
+fn a_subvolume_keeps_its_mark_while_it_may_have_hard_links() {
+    let mut settings = mds_core::Settings::default();
+    settings.store.cache_bytes = 50 * 4096;
+    let mut lab = Lab::with(settings);
+    let clear = |lab: &mut Lab| lab.setxattr("v", "ceph.dir.subvolume", "0").err();
+
+    lab.mkdirs(&["v", "v/a", "v/a/deep", "v/b"]);
+    lab.setxattr("v", "ceph.dir.subvolume", "1").unwrap();
+    lab.file("v/a/deep/first", 1);
+    lab.two(Op::Link, "v/a/deep/first", "v/b/second").unwrap();
+    lab.restart();
+    assert_eq!(clear(&mut lab), Some(Errno::EMLINK));
+
+    lab.run(Op::Unlink, "v/b/second").unwrap();
+    let names: Vec<String> = (0..50).map(|n| format!("v/b/{n}")).collect();
+    names.iter().for_each(|name| lab.mkdirs(&[name]));
+    assert_eq!(clear(&mut lab), Some(Errno::ENOTEMPTY), "too large to be searched");
+
+    names.iter().for_each(|name| drop(lab.run(Op::Rmdir, name).unwrap()));
+    assert_eq!(clear(&mut lab), None);
 }
