@@ -262,7 +262,7 @@ impl Rank {
                 state.caps_changed(ino);
                 state.stray_found(ino);
             }
-            Output::Probed { ino, size, mtime } => state.probed(ino, size, mtime),
+            Output::Probed { ino, versions } => state.probed(ino, versions),
             Output::Stray(ino) => state.stray_found(ino),
             Output::QuotaUsage(ino) => state.quota_usage_changed(ino),
             Output::RemoveSnaps(snaps) => {

@@ -6,14 +6,14 @@
 
 use crate::damage::DamageKind;
 use crate::io::{Purpose, request};
-use crate::output::{Output, Seq};
+use crate::output::{Output, ProbeResult, Seq};
 use crate::state::{Job, JobKind, Phase, Store};
 use fs_types::stored::PurgeAction;
 use fs_types::{DirFrag, Frag, Ino, Layout};
 use messages::{Extent, OpCode, OsdOp};
 use rados_core::{Answer, Object, Op, op};
 use std::ops::Range;
-use types::{Errno, ObjectLocator, SnapContext, Utime};
+use types::{Errno, ObjectLocator, SnapContext, SnapId};
 
 /// Operations of one job in flight.
 const WINDOW: usize = 16;
@@ -53,7 +53,7 @@ impl Job {
                 op.set_extent(Extent { offset: 0, length: 0, truncate_size, truncate_seq });
                 Op::write().with(op)
             }
-            JobKind::Probe { .. } => Op::read().stat(),
+            JobKind::Probe(_) => Op::read().stat(),
             JobKind::Purge { ref item, .. } if item.action == PurgeAction::TruncateFile && index == 0 => {
                 Op::write().truncate(0)
             }
@@ -67,34 +67,25 @@ impl Job {
 }
 
 impl Store {
-    /// Asks a cached file's objects for its size and time, as far as its writers could write.
-    /// [`Output::Probed`] follows, and the inode stays as it is.
-    pub fn probe(&mut self, ino: Ino) {
-        // An object that is not cut yet would give the size from before the truncation.
-        if self.jobs.truncations.contains_key(&ino) {
-            self.jobs.deferred_probes.insert(ino);
-            return;
-        }
-
-        let inode = self.cache.cached(ino).inode();
-        let objects = 0..inode.layout.object_count(inode.size.max(inode.client_ranges.max_size()));
-        let kind = JobKind::Probe { size: 0, mtime: Utime::ZERO };
-        self.start_job(Job::new(kind, ino, (*inode.layout).clone(), objects));
-    }
-
     /// Notes that `segment` has a file's truncation, and cuts its objects once the last event is durable.
     pub(crate) fn start_cut(&mut self, ino: Ino, segment: Seq) {
         if self.jobs.truncations.insert(ino, segment).is_some() || self.phase != Phase::Active {
             return;
         }
 
-        let inode = self.cache.cached(ino).inode();
+        // After a failover there may be later snapshots. Those must not keep the uncut objects.
+        let node = self.cache.cached(ino);
+        let mut snap_context = self.snap_context(ino);
+        snap_context.snaps.retain(|snap| *snap < node.first);
+        snap_context.seq = snap_context.seq.min(SnapId(node.first.0.saturating_sub(1)));
+
+        let inode = node.inode();
         let layout = (*inode.layout).clone();
         let size = inode.truncate_size;
         let first = size / layout.period() * u64::from(layout.stripe_count);
         let objects = first..layout.object_count(inode.rare.truncate_from);
         let job = Job::new(JobKind::Cut { truncate_seq: inode.truncate_seq, size }, ino, layout, objects);
-        self.start_job(Job { snap_context: self.snap_context(ino), after: self.io.last, ..job });
+        self.start_job(Job { snap_context, after: self.io.last, ..job });
     }
 
     pub(crate) fn resume_truncations(&mut self) {
@@ -119,6 +110,9 @@ impl Store {
         {
             let mut op_request = request(object, op);
             op_request.snapc = job.snap_context.clone();
+            if let JobKind::Probe(probe) = &job.kind {
+                op_request.snap = probe.snap;
+            }
             self.io.send_after(job.after, Purpose::Job(id, index), op_request);
             job.sent += 1;
             job.in_flight += 1;
@@ -136,11 +130,11 @@ impl Store {
         self.purge.in_flight -= usize::from(matches!(job.kind, JobKind::Purge { .. }));
 
         let result = answer.and_then(|answer| {
-            if let JobKind::Probe { size, mtime } = &mut job.kind {
-                let (len, written) = op::stat(&answer.output(0))?;
+            if let JobKind::Probe(probe) = &mut job.kind {
+                let (len, mtime) = op::stat(&answer.output(0))?;
                 let last = len.checked_sub(1).map(|last| job.layout.file_offset(index, last));
-                (*size, *mtime) =
-                    (last.map_or(0, |last| last.saturating_add(1)).max(*size), written.max(*mtime));
+                let size = last.map_or(0, |last| last.saturating_add(1));
+                probe.add(index, ProbeResult { size, mtime }, self.cache.cached(job.ino).inode());
             }
             Ok(())
         });
@@ -167,7 +161,7 @@ impl Store {
             self.damage.repaired(DamageKind::Data, DirFrag { ino, frag: Frag::ROOT });
             match job.kind {
                 JobKind::Cut { .. } => self.finish_truncation(ino),
-                JobKind::Probe { size, mtime } => self.output(Output::Probed { ino, size, mtime }),
+                JobKind::Probe(probe) => self.continue_probe(ino, probe),
                 JobKind::Purge { pos, .. } => _ = self.purge.running.remove(&pos),
             }
         }

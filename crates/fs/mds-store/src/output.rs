@@ -2,7 +2,7 @@
 
 use crate::damage::Damage;
 use denc::DencError;
-use fs_types::Ino;
+use fs_types::{Ino, Inode};
 use rados_core::{Ask, AskId};
 use std::collections::BTreeMap;
 use types::{Errno, PoolId, SnapId, Utime};
@@ -51,10 +51,8 @@ pub enum Output {
     /// What a file's objects say of it.
     Probed {
         ino: Ino,
-        /// The end of its last byte; 0 without objects.
-        size: u64,
-        /// The last write to any of them.
-        mtime: Utime,
+        /// For the head, and for those snapshots of the inode's present version that may differ from it.
+        versions: BTreeMap<SnapId, ProbeResult>,
     },
     /// The scan of the stray directories found this inode. It stays cached until the next step.
     Stray(Ino),
@@ -70,6 +68,22 @@ pub enum Output {
     Repaired(String),
     /// The store has stopped for good.
     Failed(Failure),
+}
+
+/// A file's size and time, as its objects have them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ProbeResult {
+    /// The end of its last byte; 0 without objects.
+    pub size: u64,
+    /// The last write to any of them.
+    pub mtime: Utime,
+}
+
+impl ProbeResult {
+    /// True when it shows a write that the inode does not record.
+    pub fn exceeds(&self, inode: &Inode) -> bool {
+        self.size > inode.size || self.mtime > inode.mtime
+    }
 }
 
 /// Why a store stops.

@@ -6,7 +6,7 @@ use crate::damage::{Damage, DamageKind, DamageTable};
 use crate::directory::Name;
 use crate::io::{Io, LogId};
 use crate::log::{Log, Reader};
-use crate::output::{Failure, Output, Seq, Wait};
+use crate::output::{Failure, Output, ProbeResult, Seq, Wait};
 use crate::tables::Tables;
 use bytes::Bytes;
 use fs_types::stored::{PurgeAction, PurgeItem};
@@ -194,15 +194,22 @@ pub(crate) struct Splits {
     pub unfinished: BTreeMap<DirFrag, Refragment>,
 }
 
+/// `probe.rs`.
+pub(crate) struct Probe {
+    /// The snapshot that is being read, or the head.
+    pub snap: SnapId,
+    /// What it and the earlier passes have found.
+    pub versions: BTreeMap<SnapId, ProbeResult>,
+    /// The indexes from the first to the last object with a write that the inode does not record.
+    pub written: Option<Range<u64>>,
+}
+
 pub(crate) enum JobKind {
     Cut {
         truncate_seq: u32,
         size: u64,
     },
-    Probe {
-        size: u64,
-        mtime: Utime,
-    },
+    Probe(Probe),
     /// The item at `pos` of the purge queue.
     Purge {
         pos: u64,

@@ -1,6 +1,6 @@
 //! [`Rados`]: objects in memory, for tests of a store and of what is built on it.
 //!
-//! It has the operations that a store uses, and no snapshots. Like an OSD, it keeps the order of the requests
+//! It has the operations that a store uses, and keeps snapshots only when it is told to. Like an OSD, it keeps the order of the requests
 //! on one object, and no other.
 
 use crate::output::Output;
@@ -14,7 +14,7 @@ use rados_core::{Answer, Ask, AskId, Object};
 use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
-use types::{Errno, PoolId, Utime};
+use types::{Errno, PoolId, SnapId, Utime};
 
 /// An object's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +37,7 @@ type Address = (PoolId, Bytes, Bytes);
 #[derive(Clone, Debug, Default)]
 pub struct Rados {
     objects: BTreeMap<Address, StoredObject>,
+    snapshots: BTreeMap<SnapId, BTreeMap<Address, StoredObject>>,
     pending: VecDeque<(AskId, Ask)>,
     /// Pools that refuse every request with this error.
     pub refusing: BTreeMap<PoolId, Errno>,
@@ -124,6 +125,11 @@ impl Rados {
         notices
     }
 
+    /// Keeps all objects as they are now, for reads at this snapshot.
+    pub fn keep_snapshot(&mut self, snap: SnapId) {
+        self.snapshots.insert(snap, self.objects.clone());
+    }
+
     /// An object in a pool's default namespace.
     pub fn object(&self, pool: PoolId, name: &str) -> Option<&StoredObject> {
         self.objects.get(&address(&Object::new(pool, name.to_owned())))
@@ -149,7 +155,8 @@ impl Rados {
             return Answer { result: errno.negated(), ..Answer::default() };
         }
 
-        let mut object = self.objects.remove(&address);
+        let objects = self.snapshots.get_mut(&request.snap).unwrap_or(&mut self.objects);
+        let mut object = objects.remove(&address);
         let replies = request.ops.into_iter().map(|op| {
             let data =
                 if writes { write(&mut object, &op).map(|()| Bytes::new()) } else { read(&object, &op) }?;
@@ -162,7 +169,7 @@ impl Rados {
         };
         if let Some(mut object) = object {
             object.mtime = request.mtime.unwrap_or(object.mtime);
-            self.objects.insert(address, object);
+            objects.insert(address, object);
         }
 
         answer

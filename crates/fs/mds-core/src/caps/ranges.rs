@@ -7,7 +7,9 @@ use super::policy;
 use crate::state::State;
 use crate::undurable::Subject;
 use fs_types::{Caps, ClientId, ClientRange, Ino, Inode, Layout};
-use types::{SnapId, Utime};
+use mds_store::ProbeResult;
+use std::collections::BTreeMap;
+use types::SnapId;
 
 impl State {
     /// The `max_size` of a client on a cached inode; 0 if it is no writer.
@@ -95,18 +97,24 @@ impl State {
     }
 
     /// The store has found where the file's objects end.
-    pub(crate) fn probed(&mut self, ino: Ino, size: u64, mtime: Utime) {
+    pub(crate) fn probed(&mut self, ino: Ino, versions: BTreeMap<SnapId, ProbeResult>) {
         let Some(dead) = self.probes.remove(&ino) else { return };
         let mut txn = self.store.begin("recover size", self.now);
 
-        // The dead writer's data may be older than the last snapshot, which then holds it too.
         if let Some(mut edit) = txn.edit_after(ino, SnapId(0), true) {
-            let inode = edit.inode();
-            dead.iter().for_each(|client| inode.client_ranges.remove(*client));
-            if size > inode.size || mtime > inode.mtime {
-                (inode.size, inode.mtime) = (inode.size.max(size), inode.mtime.max(mtime));
-                (inode.ctime, inode.change_attr) =
-                    (inode.ctime.max(mtime), inode.change_attr.wrapping_add(1));
+            dead.iter().for_each(|client| edit.inode().client_ranges.remove(*client));
+        }
+
+        // Oldest first: each change leaves the earlier snapshots a copy, and the later ones see it too.
+        for (snap, found) in versions {
+            if txn.node(ino).is_some_and(|node| found.exceeds(node.inode()))
+                && let Some(mut edit) = txn.edit_after(ino, SnapId(snap.0.saturating_sub(1)), true)
+            {
+                let inode = edit.inode();
+                inode.size = inode.size.max(found.size);
+                inode.mtime = inode.mtime.max(found.mtime);
+                inode.ctime = inode.ctime.max(found.mtime);
+                inode.change_attr = inode.change_attr.wrapping_add(1);
             }
         }
 

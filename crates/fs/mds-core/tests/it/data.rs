@@ -326,3 +326,20 @@ fn a_frozen_reader_cannot_open_its_purged_file_again() {
         assert_eq!(lab.try_as(Y, &request).err(), Some(types::Errno::ESTALE));
     }
 }
+
+#[test]
+fn each_snapshot_gets_the_size_that_a_dead_writers_objects_have_in_it() {
+    let mut lab = Lab::new();
+    let file = lab.create(Y, "f");
+    for (name, len_afterwards) in [("none", 100), ("some", 200), ("more", 300)] {
+        let snap = target(&lab.run(Op::Mksnap, &format!(".snap/{name}")).unwrap()).snap;
+        lab.rados.keep_snapshot(snap);
+        lab.write_data(file, len_afterwards);
+    }
+
+    lab.client(Y).is_silent = true;
+    lab.blocklist(addr(Y));
+    lab.settle();
+    let paths = [".snap/none/f", ".snap/some/f", ".snap/more/f", "f"];
+    assert_eq!(paths.map(|path| lab.stat(path).unwrap().size), [0, 100, 200, 300]);
+}

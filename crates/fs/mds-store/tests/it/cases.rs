@@ -284,11 +284,9 @@ fn a_file_with_a_writer_outlives_trimming_and_is_probed_within_its_range() {
 
     lab.store.probe(file);
     lab.settle();
-    assert!(
-        lab.notices
-            .iter()
-            .any(|notice| matches!(notice, Output::Probed { size, .. } if *size == 8 * MIB + 100))
-    );
+    assert!(lab.notices.iter().any(
+        |notice| matches!(notice, Output::Probed { versions, .. } if versions[&HEAD].size == 8 * MIB + 100)
+    ));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Work that the OSDs refuse is repeated until they do it, also by a successor, and holds up nothing else.
 
 use crate::cases::{object_len, write_object};
-use crate::lab::{CLIENT, DATA, Lab, METADATA};
+use crate::lab::{CLIENT, DATA, HEAD, Lab, METADATA};
 use bytes::Bytes;
 use fs_types::stored::{Backtrace, JournalHeader};
 use fs_types::{ClientRange, FileType, Ino};
@@ -67,8 +67,9 @@ fn a_probe_reports_no_size_that_it_has_not_seen() {
     lab.edit(file, |inode| inode.client_ranges.set(CLIENT, range));
 
     let sizes = |lab: &Lab| -> Vec<u64> {
-        let size =
-            |notice: &Output| if let Output::Probed { size, .. } = notice { Some(*size) } else { None };
+        let size = |notice: &Output| {
+            if let Output::Probed { versions, .. } = notice { Some(versions[&HEAD].size) } else { None }
+        };
         lab.notices.iter().filter_map(size).collect()
     };
 
