@@ -114,6 +114,7 @@ class Site:
     def save_first(self, root):
         files.fill(root, SMALL_FILES)
         Path(f"{root}{self.share}", "shared").write_text("in a subvolume")
+        os.setxattr(f"{root}{self.share}", "user.of-top", b"1")
         self.first_tree = files.describe(root, with_layouts=False)
 
         loligo("schedule run nightly")

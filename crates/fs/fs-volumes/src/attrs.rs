@@ -97,11 +97,7 @@ impl<M: Mount> Volume<M> {
         let mut namespace = attrs.namespace.clone();
         if !dir.stat.layout.is_set() {
             let layout = self.inherited_layout(group).await?;
-            let Layout { stripe_unit, stripe_count, object_size, pool, .. } = *layout;
-            let text = format!(
-                "stripe_unit={stripe_unit} stripe_count={stripe_count} object_size={object_size} pool={pool}"
-            );
-            set("ceph.dir.layout", text).await.during("setxattr")?;
+            set("ceph.dir.layout", layout_text(&layout)).await.during("setxattr")?;
             namespace = namespace.or_else(|| namespace_of(&layout));
         }
 
@@ -221,6 +217,12 @@ impl<M: Mount> Volume<M> {
 
         Ok(quota_left)
     }
+}
+
+/// The value of a layout's virtual xattr, without the namespace.
+pub(crate) fn layout_text(layout: &Layout) -> String {
+    let Layout { stripe_unit, stripe_count, object_size, pool, .. } = layout;
+    format!("stripe_unit={stripe_unit} stripe_count={stripe_count} object_size={object_size} pool={pool}")
 }
 
 pub(crate) fn namespace_of(layout: &Layout) -> Option<String> {

@@ -3,7 +3,7 @@
 //! A link in the index stands for each unfinished clone. It is made first and removed last, so after any
 //! crash the next manager finds the clone and goes on by its state.
 
-use crate::attrs::{Attrs, MAX_BYTES, namespace_of};
+use crate::attrs::{Attrs, namespace_of};
 use crate::copy::{CopyState, TreeCopy};
 use crate::failure::{Failure, FsResult, Result, fail, is_transient};
 use crate::jobs::{CloneEvent, Job, Kind};
@@ -102,7 +102,6 @@ impl<M: Mount> Volume<M> {
         if retained.as_ref().is_some_and(|existing| existing.state != State::Retained) {
             return fail(Errno::EEXIST, format!("subvolume '{}' exists", id.name));
         }
-        // Its quota comes last: quotas are not exact, and the source may hold more.
         let mut attrs = Attrs { uid: Some(stat.uid), gid: Some(stat.gid), ..Attrs::default() };
         (attrs.permissions, attrs.pool) = (stat.mode.permissions(), request.str("pool_layout"));
         if attrs.pool.is_none() && stat.layout.is_set() {
@@ -241,8 +240,14 @@ impl<M: Mount> Volume<M> {
             let _guard = self.locks.lock([Key::Path(source_id.path())]).await;
             self.snapshot_data(&self.open(&source_id, "clone-source").await?, &snapshot).await?
         };
-        let target = clone.data()?;
-        let quota = source.stat.quota;
+        let source = self.fs.stat(&source).await.during("stat")?;
+        let target = self.fs.stat(clone.data()?).await.during("stat")?;
+
+        // The rights of the clone's users name its pool and namespace.
+        let layout = &target.stat.layout;
+        let is_moved =
+            layout.pool != source.stat.layout.pool || layout.namespace != source.stat.layout.namespace;
+        let placement = if is_moved { Some(layout.clone()) } else { None };
 
         // A snapshot's statistics are an estimate.
         let total = source.stat.rstat.rbytes.max(1) as u64;
@@ -261,22 +266,15 @@ impl<M: Mount> Volume<M> {
             is_canceled: &job.is_canceled,
             progress: &progress,
             quota_left,
+            placement,
             state: CopyState::default(),
         };
 
-        match copy.run(source, target.clone()).await {
-            Err(Errno::EINTR) => return fail(Errno::EINTR, INTERRUPTED),
-            Err(Errno::EDQUOT) => return fail(Errno::EDQUOT, "Disk quota exceeded"),
-            copied => copied.during("copy")?,
+        match copy.run(source, target).await {
+            Err(Errno::EINTR) => fail(Errno::EINTR, INTERRUPTED),
+            Err(Errno::EDQUOT) => fail(Errno::EDQUOT, "Disk quota exceeded"),
+            copied => copied.during("copy"),
         }
-
-        for (name, limit) in [(MAX_BYTES, quota.max_bytes), ("ceph.quota.max_files", quota.max_files)] {
-            if limit > 0 {
-                self.fs.setxattr(target, name, limit.to_string()).await.during("setxattr")?;
-            }
-        }
-
-        Ok(())
     }
 
     /// Frees the snapshot of a clone whose copy has ended, and takes the clone out of the index.
