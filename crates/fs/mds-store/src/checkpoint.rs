@@ -5,7 +5,6 @@
 //! sets older values for a while, and ends at the same state.
 
 use crate::cache::FILE_BYTES;
-use crate::damage::DamageKind;
 use crate::directory::{Key, Link};
 use crate::io::{Commit, Purpose, request};
 use crate::output::{Output, Seq};
@@ -13,14 +12,12 @@ use crate::state::{Phase, Store};
 use crate::txn::Txn;
 use bytes::Bytes;
 use denc::{Encode, Features};
-use fs_types::stored::{
-    Backpointer, Backtrace, BaseInode, Dentry, InoTable, Linkage, SessionMapHeader, SnapTable, dentry_key,
-};
-use fs_types::{DirFrag, Frag, Ino};
+use fs_types::stored::{BaseInode, Dentry, InoTable, Linkage, SessionMapHeader, SnapTable, dentry_key};
+use fs_types::{DirFrag, Ino};
 use rados_core::op::Pairs;
 use rados_core::{Object, Op};
 use std::collections::BTreeSet;
-use types::{Errno, PoolId};
+use types::Errno;
 
 /// Writes in flight.
 const WRITES_MAX: usize = 256;
@@ -30,14 +27,10 @@ const WRITE_BYTES: usize = 4 << 20;
 const NAMES_MAX: usize = 2048;
 /// Fewer dirty bytes are not worth a checkpoint, however small the cache is.
 const DIRTY_BYTES_MIN: u64 = 16 * FILE_BYTES;
-/// Steps in a backtrace, which keeps it below 64 KiB. Only `cephfs-data-scan` needs more than the first.
-const ANCESTORS_MAX: usize = 200;
 /// Inodes in one event that repeats them.
 const REPEATED_PER_EVENT: usize = 256;
-/// Refused backtraces that are retried. Each keeps its inode cached, so a scrub must repair further ones.
-const REFUSED_BACKTRACES_MAX: u64 = 4096;
 
-fn encoded(value: &impl Encode) -> Bytes {
+pub(crate) fn encoded(value: &impl Encode) -> Bytes {
     denc::to_bytes(value, Features::ALL)
 }
 
@@ -71,7 +64,7 @@ impl Store {
 
         if let Some(boundary) = self.checkpoint.boundary
             && self.write_before(boundary)
-            && self.checkpoint.writes == 0
+            && self.writes_in_flight() == 0
         {
             self.checkpoint.boundary = None;
             let journal = &mut self.journal;
@@ -132,9 +125,14 @@ impl Store {
         }
     }
 
+    /// Those for which a checkpoint waits. An inode's backtraces count as one.
+    pub(crate) fn writes_in_flight(&self) -> usize {
+        self.checkpoint.writes + self.checkpoint.backtraces.len()
+    }
+
     /// Goes on writing what changed before `boundary`. True when nothing is left.
     fn write_before(&mut self, boundary: Seq) -> bool {
-        while self.checkpoint.writes < WRITES_MAX && self.checkpoint.names < NAMES_MAX {
+        while self.writes_in_flight() < WRITES_MAX && self.checkpoint.names < NAMES_MAX {
             if let Some(&(_, at)) = self.cache.dirty_fragments.first().filter(|(since, _)| *since < boundary)
             {
                 self.write_fragment(at);
@@ -217,41 +215,6 @@ impl Store {
         Some(encoded(&Dentry { first: dentry.first, linkage, alternate_name: dentry.alternate_name() }))
     }
 
-    /// The pool of a cached inode's backtrace.
-    pub(crate) fn backtrace_pool(&self, ino: Ino) -> PoolId {
-        let inode = self.cache.cached(ino).inode();
-        if inode.mode.is_dir() { self.config.metadata_pool } else { inode.layout.pool }
-    }
-
-    pub(crate) fn write_backtrace(&mut self, ino: Ino) {
-        let node = self.cache.cached_mut(ino);
-        node.unstored = false;
-        let queued = (node.dirty_backtrace, ino);
-        self.cache.dirty_backtraces.remove(&queued);
-
-        let pool = self.backtrace_pool(ino);
-        let inode = self.cache.cached(ino).inode();
-        let ancestors = self.cache.ancestors(ino).take(ANCESTORS_MAX).filter_map(|node| {
-            let (dir, name) = node.parent()?;
-            Some(Backpointer { dir, name: Bytes::copy_from_slice(name), version: node.inode().version })
-        });
-
-        let old_pools = inode.rare.old_pools.iter().copied().filter(|old| *old != pool).collect();
-        let backtrace = Backtrace { ino, ancestors: ancestors.collect(), pool, old_pools };
-        let op = Op::write().create(false).set_xattr(Backtrace::XATTR.as_bytes(), &encoded(&backtrace));
-        let with_layout = op.clone().set_xattr(Backtrace::LAYOUT_XATTR.as_bytes(), &encoded(&inode.layout));
-        self.write(
-            Commit::Backtrace { ino, seq: self.io.last },
-            Object::new(pool, ino.object(0)),
-            with_layout,
-        );
-
-        for old in backtrace.old_pools {
-            self.cache.cached_mut(ino).holds += 1;
-            self.write(Commit::OldBacktrace(ino), Object::new(old, ino.object(0)), op.clone());
-        }
-    }
-
     pub(crate) fn save_tables(&mut self) {
         for ino in std::mem::take(&mut self.cache.dirty_bases) {
             self.write_record(ino.base_object(), &BaseInode(self.cache.cached(ino).record.clone()));
@@ -290,75 +253,24 @@ impl Store {
     }
 
     pub(crate) fn committed(&mut self, commit: Commit, result: Result<(), Errno>) -> Result<(), Errno> {
-        // With ENOENT, somebody has deleted the data pool.
-        let refusal = result.err().filter(|errno| *errno != Errno::ENOENT);
-        self.checkpoint.writes -= 1;
-
         match commit {
             Commit::Fragment { at, keys, header, seq } => {
                 result?;
+                self.checkpoint.writes -= 1;
                 self.checkpoint.names -= keys.len();
                 self.cache.names_stored(at.ino, &keys, seq);
                 if header {
                     self.cache.header_stored(at, seq);
                 }
             }
-            Commit::Backtrace { ino, seq } => {
-                if !refusal.is_some_and(|errno| self.keep_refused_backtrace(ino, errno)) {
-                    self.cache.backtrace_stored(ino, seq);
-                }
+            Commit::Backtrace { ino, seq } => self.backtrace_written(ino, Some(seq), result),
+            Commit::OldBacktrace(ino) => self.backtrace_written(ino, None, result),
+            Commit::Record => {
+                result?;
+                self.checkpoint.writes -= 1;
             }
-            Commit::OldBacktrace(ino) => {
-                if let Some(errno) = refusal {
-                    self.keep_refused_backtrace(ino, errno);
-                }
-                self.cache.release(ino);
-            }
-            Commit::Record => result?,
         }
 
         Ok(())
-    }
-
-    /// Reports a refused backtrace, and keeps it dirty for a retry. False if it is given up.
-    fn keep_refused_backtrace(&mut self, ino: Ino, errno: Errno) -> bool {
-        if self.node(ino).is_none() {
-            return false;
-        }
-
-        self.report_refusal(DamageKind::Backtrace, ino, errno);
-        let limit = REFUSED_BACKTRACES_MAX.min(self.config.limits.cache_bytes / 4 / FILE_BYTES);
-        let refused = &mut self.checkpoint.refused_backtraces;
-        if ino.is_base() || (refused.len() as u64 >= limit && !refused.contains(&ino)) {
-            return false;
-        }
-        refused.insert(ino);
-
-        // A new event marks it, for a successor and so that the old one can expire. During a checkpoint, a
-        // new segment would call for the next one.
-        if self.checkpoint.boundary.is_none() {
-            self.roll_segment();
-        }
-
-        self.cache.dirty_backtrace(ino, self.io.last.next());
-        let mut txn = Txn::new(self, "repeat", self.now);
-        txn.context.push(ino);
-        txn.commit();
-        true
-    }
-
-    pub(crate) fn retry_refused_backtraces(&mut self) {
-        if self.checkpoint.writes > 0 {
-            return;
-        }
-
-        for ino in std::mem::take(&mut self.checkpoint.refused_backtraces) {
-            if self.node(ino).is_some_and(|node| node.dirty_backtrace != Seq::NONE) {
-                self.checkpoint.refused_backtraces.insert(ino);
-                self.write_backtrace(ino);
-            } else {
-                self.damage.repaired(DamageKind::Backtrace, DirFrag { ino, frag: Frag::ROOT });
-            }
-        }
     }
 }

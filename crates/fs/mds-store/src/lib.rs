@@ -18,6 +18,7 @@
 
 #![forbid(unsafe_code)]
 
+mod backtraces;
 mod blob;
 mod cache;
 mod checkpoint;

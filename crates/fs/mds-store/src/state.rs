@@ -109,16 +109,26 @@ pub(crate) struct OldName {
     pub has_version: bool,
 }
 
-/// `checkpoint.rs`.
+/// The writes of one inode's backtraces that have no answer.
+pub(crate) struct BacktraceWrites {
+    pub count: usize,
+    pub since: Utime,
+}
+
+/// `checkpoint.rs` and `backtraces.rs`.
 #[derive(Default)]
 pub(crate) struct Checkpoint {
     /// The segment that becomes the oldest, while what lies before it is being stored.
     pub boundary: Option<Seq>,
+    /// Writes in flight, without those of backtraces.
     pub writes: usize,
     /// The names in those writes.
     pub names: usize,
     /// The segment up to which the owner wants the journal trimmed.
     pub wanted: Option<Seq>,
+    pub backtraces: BTreeMap<Ino, BacktraceWrites>,
+    /// Those for which no checkpoint waits any more.
+    pub overdue_backtraces: BTreeMap<Ino, BacktraceWrites>,
     /// Inodes whose backtraces the OSDs refused. They stay dirty, and are written again every few seconds.
     pub refused_backtraces: BTreeSet<Ino>,
 }

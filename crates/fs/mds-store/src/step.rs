@@ -135,6 +135,7 @@ impl Store {
             Phase::Active => {
                 self.drop_accepted();
                 self.propagate_stats();
+                self.pass_overdue_backtraces();
                 self.flush();
                 self.purge.log.flush();
 

@@ -41,6 +41,8 @@ pub struct Rados {
     pending: VecDeque<(AskId, Ask)>,
     /// Pools that refuse every request with this error.
     pub refusing: BTreeMap<PoolId, Errno>,
+    /// Pools that answer nothing.
+    pub stalled: BTreeSet<PoolId>,
     /// Requests that only read, so far.
     pub reads: u64,
     /// The others.
@@ -85,7 +87,10 @@ impl Rados {
 
     /// Carries out the oldest request on some object.
     pub fn complete_one(&mut self, rng: &mut Rng) -> Option<(AskId, Answer)> {
-        let object = &self.pending.get(rng.index(self.pending.len().max(1)))?.1.object;
+        let objects = self.pending.iter().map(|(_, request)| &request.object);
+        let mut served = objects.filter(|object| !self.stalled.contains(&object.locator.pool));
+        let count = served.clone().count();
+        let object = served.nth(rng.index(count.max(1)))?;
         let oldest = self.pending.iter().position(|(_, request)| request.object == *object)?;
         let (id, request) = self.pending.remove(oldest)?;
         Some((id, self.execute(request)))

@@ -120,3 +120,26 @@ fn a_backtrace_is_stored_in_the_end() {
         assert_eq!(damage(&lab), []);
     }
 }
+
+#[test]
+fn a_backtrace_without_an_answer_does_not_hold_the_journal_up() {
+    for restarts in [false, true] {
+        let mut lab = Lab::new(1, Limits::default());
+        lab.rados.stalled.insert(DATA);
+        let file = lab.create(Ino::ROOT, "file", FileType::File);
+        lab.store.trim_journal();
+        lab.idle(RETRIES);
+        assert!(!lab.store.is_trimming());
+        lab.trim();
+
+        if restarts {
+            lab.restart();
+        }
+        lab.rados.stalled.clear();
+        lab.settle();
+        lab.trim();
+        lab.restart();
+        assert!(lab.read(|store| store.load_inode(file)));
+        assert_eq!(lab.scrub(false), []);
+    }
+}
