@@ -66,8 +66,8 @@ impl World {
         Ok(())
     }
 
-    /// Waits until the faults are over and every change of a live client is safe. Then the operator evicts
-    /// the dead clients that nobody waited for.
+    /// Waits until the faults that end are over, and every change of a live client is safe. Then the operator
+    /// evicts the dead clients that nobody waited for, but for the forgotten ones.
     pub fn settle(&mut self) -> Result<(), String> {
         self.calls_left = 0;
         let healed_at = self.net.healed_at().max(self.osd.healed_at()).max(self.now);
@@ -86,17 +86,24 @@ impl World {
             }
 
             let mut live = world.mounts.values().filter(|mount| !mount.is_evicted);
-            world.active_daemon().is_some()
+            world.active_daemon().is_some_and(|daemon| !world.net.severed.contains_key(&daemon))
                 && live.all(|mount| mount.client.is_idle() && mount.locked.is_none())
         })?;
 
         self.commands.clear();
         for id in std::mem::take(&mut self.dead_clients) {
             self.kill_client(id);
-            self.evict(id);
+            if !self.forgotten_clients.contains(&id) {
+                self.evict(id);
+            }
         }
+        self.expect("evictions end", |world| world.commands.is_empty())?;
 
-        self.expect("evictions end", |world| world.commands.is_empty())
+        // A forgotten client's last request may still wait for the caps of another.
+        self.expect("the requests of dead clients end", |world| {
+            let rank = world.active_daemon().and_then(|daemon| world.daemons[&daemon].core.rank());
+            rank.is_some_and(|rank| rank.ops_json()["num_ops"] == 0)
+        })
     }
 
     /// Reads the tree with its snapshots. The oracle checks each value, and settles changes in doubt.

@@ -1,6 +1,7 @@
 //! The shell of the MDS daemons in the simulation.
 
 use crate::clock::Clock;
+use crate::lasting::Host;
 use crate::net::{MONITOR, OSD, Process, address};
 use crate::world::{Ev, MdsProcess, World};
 use denc::Features;
@@ -46,6 +47,12 @@ pub fn draw_options(rng: &mut Rng) -> Options {
 impl World {
     pub fn start_daemon(&mut self, name: &'static str) {
         let gid = self.new_process();
+        match *self.hosts.entry(name).or_insert(Host::Sound) {
+            Host::Sound => {}
+            Host::Dead => return,
+            Host::CutOff(from) => _ = self.net.severed.insert(gid, from),
+        }
+
         let addrs = AddrVec(vec![address(AddrType::Msgr2, gid)]);
         let identity = Identity { name: name.into(), addrs, metadata: BTreeMap::new() };
         let core = Daemon::new(identity, self.daemon_options.clone(), Rng::new(self.rng.next_u64()));
@@ -166,6 +173,7 @@ impl World {
             }
             Effect::ConnectOsd(session, ..) => process.osd_session = Some(session),
             Effect::CloseOsd(session) => drop(self.lost_sessions.insert((gid, session))),
+            Effect::Osd(..) if self.net.is_severed(gid, OSD) => {}
             Effect::Osd(session, message) => {
                 let request: MOsdOp = message.decode().expect("an MDS sends only operations to OSDs");
                 let arrival = self.net.arrival(self.now, gid, OSD, &mut self.rng);

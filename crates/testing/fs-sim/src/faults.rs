@@ -1,4 +1,4 @@
-//! What goes wrong, and what the operator does meanwhile. Each fault ends by itself.
+//! What goes wrong, and what the operator does meanwhile. Those in `lasting.rs` never end.
 
 use crate::client::Client;
 use crate::net::{MONITOR, OSD, Partition, Process};
@@ -13,7 +13,7 @@ const LONG_OUTAGE: u64 = 90 * SEC;
 type Fault = fn(&mut World) -> Option<()>;
 
 /// Name, weight and action.
-const FAULTS: [(&str, usize, Fault); 15] = [
+const FAULTS: [(&str, usize, Fault); 18] = [
     ("MDS killed", 6, World::kill_rank_holder),
     ("any MDS killed", 1, World::kill_any_daemon),
     ("mds fail", 2, World::fail_rank_holder),
@@ -29,6 +29,9 @@ const FAULTS: [(&str, usize, Fault); 15] = [
     ("client evict", 1, World::evict_any_client),
     ("unmount", 1, World::remount),
     ("flush journal", 1, World::flush_journal),
+    ("object reverted", 4, World::revert_object),
+    ("MDS lost for good", 1, World::lose_daemon_for_good),
+    ("client lost for good", 1, World::lose_client_for_good),
 ];
 
 impl World {
@@ -127,6 +130,16 @@ impl World {
         !self.daemon_options.rank.revoke_timeout.is_zero() && self.osd.data.stalled_until > self.now + 3 * SEC
     }
 
+    /// As `mark_unfound_lost revert` does. Only a daemon that starts afterwards reads the object.
+    fn revert_object(&mut self) -> Option<()> {
+        let name = self.osd.revert(&mut self.rng)?;
+        self.note(|| format!("{name} goes back to an older version"));
+        if self.rng.one_in(2) {
+            self.kill_rank_holder();
+        }
+        Some(())
+    }
+
     fn break_osd_session(&mut self) -> Option<()> {
         self.rank_holder().map(|daemon| self.reset_osd_session(daemon))
     }
@@ -181,7 +194,7 @@ impl World {
     }
 
     /// A client that the MDS may evict from now on.
-    fn victim(&mut self) -> Option<Process> {
+    pub fn victim(&mut self) -> Option<Process> {
         let at = self.rng.index(self.mounts.len());
         let (id, mount) =
             self.mounts.iter_mut().nth(at).filter(|(_, mount)| !mount.client.is_unmounting())?;

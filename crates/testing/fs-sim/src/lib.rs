@@ -2,8 +2,8 @@
 //! and clients that cache as stock's do, under faults. A model of the tree judges all that the clients see.
 //!
 //! The OSD is a stand-in: one store in memory, on which the real OSD's code runs each operation. It delays,
-//! reorders and loses requests, applies some twice, and honours the blocklist. Each pool can stall alone.
-//! Peering and disks are in the crate `sim`.
+//! reorders and loses requests, applies some twice, and honours the blocklist. Each pool can stall alone,
+//! and objects can go back to older versions. Peering and disks are in the crate `sim`.
 
 mod audit;
 mod client;
@@ -11,6 +11,7 @@ mod clock;
 mod daemons;
 mod data;
 mod faults;
+mod lasting;
 pub mod model;
 mod monitor;
 mod mounts;

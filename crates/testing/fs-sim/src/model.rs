@@ -250,18 +250,12 @@ impl Model {
     }
 
     /// What the snapshot with this id, made by this change, may hold. A client that has not heard of it yet
-    /// still writes into it. A size that `was_recovered` may count any later write.
-    pub fn allowed_in_snapshot(
-        &self,
-        key: Key,
-        made_by: ChangeId,
-        snap_id: u64,
-        was_recovered: bool,
-    ) -> Vec<u64> {
+    /// still writes into it.
+    pub fn allowed_in_snapshot(&self, key: Key, made_by: ChangeId, snap_id: u64) -> Vec<u64> {
         let snapshot = &self.changes[made_by];
         let is_early = |change: &Change| {
             snapshot.completed.is_none_or(|end| change.began < end)
-                || change.buffered_after.is_some_and(|seq| seq < snap_id || was_recovered)
+                || change.buffered_after.is_some_and(|seq| seq < snap_id)
         };
         self.window(key, snapshot.began, |change| change.fate != Fate::InDoubt, is_early)
     }

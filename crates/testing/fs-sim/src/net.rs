@@ -28,6 +28,8 @@ pub struct Partition {
 #[derive(Debug)]
 pub struct Net {
     pub partitions: Vec<Partition>,
+    /// Processes that are cut off for good, each from one other or from all.
+    pub severed: BTreeMap<Process, Option<Process>>,
     longest_delay: u64,
     last_arrival: BTreeMap<(Process, Process), u64>,
 }
@@ -35,7 +37,7 @@ pub struct Net {
 impl Net {
     pub fn new(rng: &mut Rng) -> Net {
         let longest_delay = *rng.pick(&[200 * US, 2 * MS, 10 * MS]);
-        Net { partitions: Vec::new(), longest_delay, last_arrival: BTreeMap::new() }
+        Net { partitions: Vec::new(), severed: BTreeMap::new(), longest_delay, last_arrival: BTreeMap::new() }
     }
 
     pub fn arrival(&mut self, now: u64, from: Process, to: Process, rng: &mut Rng) -> u64 {
@@ -46,6 +48,12 @@ impl Net {
         let last = self.last_arrival.entry((from, to)).or_default();
         *last = (open_at + rng.range(20 * US, longest)).max(*last);
         *last
+    }
+
+    /// True when no message between the two will ever arrive.
+    pub fn is_severed(&self, a: Process, b: Process) -> bool {
+        let cuts = |a, b| self.severed.get(&a).is_some_and(|from| from.is_none_or(|other| other == b));
+        cuts(a, b) || cuts(b, a)
     }
 
     /// When the last partition ends.

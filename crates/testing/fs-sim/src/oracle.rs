@@ -97,6 +97,11 @@ impl World {
                 }
             }
             Output::Numbered(Handle { ino, node }) => {
+                if let Some((other, _)) =
+                    self.inos.iter().find(|(other, used)| **used == ino && **other != node)
+                {
+                    return Err(format!("node {node} has got {ino}, the number of node {other}"));
+                }
                 if let Some(first) = self.inos.insert(node, ino).filter(|first| *first != ino) {
                     return Err(format!("node {node} was made as {first}, and again as {ino}"));
                 }
@@ -179,14 +184,7 @@ impl World {
         self.snap_ids.insert(outcome.snap_id);
         let mut next_calls = Vec::new();
         for (key, value) in &outcome.values {
-            let was_recovered = matches!(key, Key::Size(node) if self.inos.get(node).is_some_and(|ino| self.osd.was_probed(*ino)));
-            let allowed = self.model.allowed_in_snapshot(
-                *key,
-                self.snapshots[&path.serial],
-                outcome.snap_id,
-                was_recovered,
-            );
-
+            let allowed = self.model.allowed_in_snapshot(*key, self.snapshots[&path.serial], outcome.snap_id);
             if !allowed.contains(value) {
                 return Err(format!(
                     "{key:?} is {value}, not one of {allowed:?}{}",

@@ -2,19 +2,21 @@
 
 use crate::net::Process;
 use bytes::Bytes;
-use fs_types::Ino;
+use fs_types::stored::{InoTable, SessionMapHeader, SnapTable};
 use messages::{MOsdOp, MOsdOpReply, OpCode, OsdOp};
-use osd_ops::OpOutcome;
 use osd_ops::testing::Harness;
 use rng::Rng;
 use sim::clock::{MS, US};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use types::{Epoch, Errno, HObject, PoolId, SnapContext, SnapId};
 
 pub const METADATA_POOL: PoolId = PoolId(1);
 pub const DATA_POOL: PoolId = PoolId(2);
 /// The answer to a blocklisted process.
 const EBLOCKLISTED: Errno = Errno::ESHUTDOWN;
+/// The metadata objects that can go back without any loss: the tables, and the header of the purge queue.
+/// A directory's object has the only copy of its names.
+const REVERTIBLE: [&str; 4] = [InoTable::OBJECT, SnapTable::OBJECT, SessionMapHeader::OBJECT, "500.00000000"];
 
 #[derive(Default)]
 pub struct Pool {
@@ -40,8 +42,8 @@ pub struct Osd {
     busy_until: BTreeMap<Bytes, u64>,
     /// The results of writes, for those that are sent again.
     written: BTreeMap<(Process, u64), i32>,
-    /// The objects of the data pool whose size an MDS has asked for.
-    probed: BTreeSet<Bytes>,
+    /// The writes that have made each of the objects in [`REVERTIBLE`].
+    histories: BTreeMap<&'static str, Vec<Vec<OsdOp>>>,
 }
 
 impl Osd {
@@ -72,12 +74,6 @@ impl Osd {
         *busy_until
     }
 
-    fn run(&mut self, pool: PoolId, name: &[u8], snapc: SnapContext, ops: &[OsdOp]) -> OpOutcome {
-        let harness = &mut self.pool(pool).harness;
-        harness.snapc = snapc;
-        harness.run(&String::from_utf8_lossy(name), ops)
-    }
-
     pub fn serve(&mut self, from: Process, tid: u64, request: &MOsdOp) -> MOsdOpReply {
         self.epoch = self.epoch.max(request.epoch);
         if self.blocklisted.get(&from).is_some_and(|fence| fence.epoch <= self.epoch) {
@@ -87,13 +83,14 @@ impl Osd {
             return MOsdOpReply::to(request, *result, self.epoch);
         }
 
-        let outcome = self.run(request.locator.pool, &request.oid, request.snapc.clone(), &request.ops);
+        let harness = &mut self.pool(request.locator.pool).harness;
+        harness.snapc = request.snapc.clone();
+        let outcome = harness.run_at(&String::from_utf8_lossy(&request.oid), request.snapid, &request.ops);
         if request.may_write() {
             self.written.insert((from, tid), outcome.result);
-        }
-
-        if request.locator.pool == DATA_POOL && request.ops.iter().any(|op| op.code == OpCode::STAT) {
-            self.probed.insert(request.oid.clone());
+            if let Some(name) = REVERTIBLE.into_iter().find(|name| request.oid == name.as_bytes()) {
+                self.histories.entry(name).or_default().push(request.ops.clone());
+            }
         }
 
         let mut reply = MOsdOpReply::to(request, outcome.result, self.epoch);
@@ -104,14 +101,24 @@ impl Osd {
         reply
     }
 
-    /// Whether an MDS has recovered this file's size.
-    pub fn was_probed(&self, ino: Ino) -> bool {
-        self.probed.iter().any(|name| name.starts_with(format!("{:x}.", ino.0).as_bytes()))
+    /// Takes some metadata object back to one of its earlier versions, and gives its name.
+    pub fn revert(&mut self, rng: &mut Rng) -> Option<&'static str> {
+        let name = *rng.pick(&REVERTIBLE);
+        let history = self.histories.get_mut(name).filter(|history| history.len() > 1)?;
+        history.truncate(1 + rng.index(history.len() - 1));
+
+        let harness = &mut self.metadata.harness;
+        harness.run(name, &[OsdOp::new(OpCode::DELETE)]);
+        for ops in history {
+            harness.run(name, ops);
+        }
+        Some(name)
     }
 
     /// A client's write. Gives its result.
     pub fn write(&mut self, name: &str, snapc: SnapContext, op: OsdOp) -> i32 {
-        self.run(DATA_POOL, name.as_bytes(), snapc, &[op]).result
+        self.data.harness.snapc = snapc;
+        self.data.harness.run(name, &[op]).result
     }
 
     /// Whether an object of the data pool has a byte that is not zero at this offset.

@@ -67,11 +67,13 @@ impl World {
             last_number: 0,
             daemon_options: daemons::draw_options(&mut rng),
             daemons: BTreeMap::new(),
+            hosts: BTreeMap::new(),
             lost_sessions: BTreeSet::new(),
             commands: BTreeSet::new(),
             pause: None,
             mounts: BTreeMap::new(),
             dead_clients: Vec::new(),
+            forgotten_clients: BTreeSet::new(),
             model: Model::default(),
             written: Default::default(),
             calls_left: 0,
@@ -133,17 +135,27 @@ impl World {
             self.unmount(id)?;
         }
 
+        self.replace_daemons()?;
+        let auditor = self.mount_for_audit()?;
+        let tree = self.audit(auditor)?;
+        self.unmount(auditor)?;
+        self.check_pools(&tree, &layout)?;
+        self.scrub()?;
+
+        if !self.options.healthy && self.rng.one_in(4) {
+            self.lose_data_pool()?;
+        }
+        Ok(())
+    }
+
+    /// Ends all daemons, and waits for a new one with an empty cache.
+    pub fn replace_daemons(&mut self) -> Result<(), String> {
         for daemon in self.daemons.keys().copied().collect::<Vec<_>>() {
             self.end_daemon(daemon, false, 0);
         }
         // No answer comes to what they were asked last.
         self.commands.clear();
 
-        self.expect("a fresh MDS is active", |world| world.active_daemon().is_some())?;
-        let auditor = self.mount_for_audit()?;
-        let tree = self.audit(auditor)?;
-        self.unmount(auditor)?;
-        self.check_pools(&tree, &layout)?;
-        self.scrub()
+        self.expect("a fresh MDS is active", |world| world.active_daemon().is_some())
     }
 }

@@ -219,20 +219,23 @@ impl World {
         })
     }
 
+    /// A new node, and the call that makes it.
+    pub fn creation(&mut self, entry: DirEntry, is_dir: bool) -> (Node, Plan) {
+        let node = 2 * self.number() as Node + Node::from(!is_dir);
+        let call = if is_dir { Call::Mkdir(entry, node) } else { Call::Create(entry, node) };
+        let writes =
+            vec![(entry.key(), node.into()), (Key::Mode(node), FIRST_MODE.into()), (Key::Links(node), 1)];
+        let exists = (self.model.value(entry.key()) != 0).then_some(Errno::EEXIST);
+        (node, plan(&self.model, call, writes, exists))
+    }
+
     fn draw_change_of_names(&mut self, id: Process) -> Option<Plan> {
         let entry = self.pick_entry(id)?;
         let exists = (self.model.value(entry.key()) != 0).then_some(Errno::EEXIST);
         match self.rng.below(20) {
             choice @ 0..7 => {
                 let makes_dir = choice < 2 && directories(&self.model, ROOT).len() < DIRECTORIES_MAX;
-                let node = 2 * self.number() as Node + Node::from(!makes_dir);
-                let call = if makes_dir { Call::Mkdir(entry, node) } else { Call::Create(entry, node) };
-                let writes = vec![
-                    (entry.key(), node.into()),
-                    (Key::Mode(node), FIRST_MODE.into()),
-                    (Key::Links(node), 1),
-                ];
-                Some(plan(&self.model, call, writes, exists))
+                Some(self.creation(entry, makes_dir).1)
             }
             7..10 => {
                 let file = self.pick_file(id)?;

@@ -3,6 +3,7 @@
 
 use crate::client::{Call, CallId, Client, Handle};
 use crate::clock::Clock;
+use crate::lasting::Host;
 use crate::model::{ChangeId, Model, Node, Stamp, Values};
 use crate::net::{Net, Process};
 use crate::osd::Osd;
@@ -35,7 +36,7 @@ pub struct Options {
 }
 
 /// The bugs that can be planted, by name.
-pub const PLANTED: [(&str, Planted); 10] = [
+pub const PLANTED: [(&str, Planted); 11] = [
     ("grant-before-release", Planted::GrantBeforeRelease),
     ("ignore-leases", Planted::IgnoreLeases),
     ("skip-size-recovery", Planted::SkipSizeRecovery),
@@ -46,6 +47,7 @@ pub const PLANTED: [(&str, Planted); 10] = [
     ("quiesce-ignores-links", Planted::QuiesceIgnoresLinks),
     ("evict-slow-writer", Planted::EvictSlowWriter),
     ("skip-probe-after-truncation", Planted::SkipProbeAfterTruncation),
+    ("trust-inode-table", Planted::TrustInodeTable),
 ];
 
 /// What happens. An event for a process that has ended is lost.
@@ -132,6 +134,8 @@ pub struct World {
     pub last_number: u64,
     pub daemon_options: daemon::Options,
     pub daemons: BTreeMap<Process, MdsProcess>,
+    /// The names of all daemons, and what has happened to their hosts for good.
+    pub hosts: BTreeMap<&'static str, Host>,
     /// Requests that these sessions of daemons had on their way to the OSD are lost.
     pub lost_sessions: BTreeSet<(Process, SessionId)>,
     /// Admin commands without a reply.
@@ -140,6 +144,8 @@ pub struct World {
     pub mounts: BTreeMap<Process, Mount>,
     /// Clients that ended without closing their session, since the last audit.
     pub dead_clients: Vec<Process>,
+    /// Those of them that no operator ever evicts.
+    pub forgotten_clients: BTreeSet<Process>,
 
     pub model: Model,
     pub written: WrittenBytes,
@@ -175,7 +181,9 @@ impl World {
     }
 
     pub fn send(&mut self, from: Process, to: Process, event: Ev) {
-        self.agenda.add(self.net.arrival(self.now, from, to, &mut self.rng), event);
+        if !self.net.is_severed(from, to) {
+            self.agenda.add(self.net.arrival(self.now, from, to, &mut self.rng), event);
+        }
     }
 
     pub fn note(&mut self, text: impl FnOnce() -> String) {

@@ -30,3 +30,19 @@ fn a_rename_in_doubt_happens_wholly_or_not_at_all() {
         assert_eq!(model.resolve(&[(old, tree[0]), (new, tree[1])].into()).is_ok(), is_valid, "{tree:?}");
     }
 }
+
+#[test]
+fn a_write_behind_a_truncation_in_doubt_may_leave_the_former_size() {
+    let size = Key::Size(1);
+    let mut model = Model::default();
+    model.set(vec![(size, 100)]);
+    let truncation = model.begin(7, vec![(size, 10)]);
+    model.mark_truncation(truncation);
+    model.complete(truncation);
+
+    let write = model.begin(8, vec![(size, 20)]);
+    model.doubt(7);
+    model.complete(write);
+    model.make_safe(write);
+    assert_eq!(model.allowed(size, model.now()), [20, 10, 100]);
+}

@@ -18,11 +18,6 @@ fn a_file_system_keeps_its_promises_under_faults() {
 }
 
 #[test]
-fn a_write_behind_a_truncation_that_is_undone_leaves_the_size() {
-    assert_eq!(run(80_266_220_486, &Options::default()).violation, None);
-}
-
-#[test]
 #[ignore = "the long tier's job planted/fs"]
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
