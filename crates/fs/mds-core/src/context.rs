@@ -137,8 +137,7 @@ impl<'a> Context<'a> {
         self.write(ino, Caps::FILE_SHARED);
 
         // A removed snapshot counts too: its flush would bring the old size back.
-        let has_had_snapshots = self.state.store.snap_context(ino).seq > SnapId(1);
-        if has_had_snapshots {
+        if self.state.has_had_snapshots(ino) {
             self.claim(ino, Claim::WRITEBACK, Caps::NONE);
         }
     }

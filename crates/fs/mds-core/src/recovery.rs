@@ -144,6 +144,12 @@ impl State {
             }
         }
 
+        for (ino, client) in self.store.overtaking().keys().copied().collect::<Vec<_>>() {
+            if self.caps.get(ino, client).is_none() {
+                self.store.clear_overtaking((ino, client));
+            }
+        }
+
         // Writers first: they may be waiting for a grant.
         let inos = self.recovery.unloaded.keys().copied();
         let (writing, idle): (Vec<Ino>, Vec<Ino>) = inos.partition(|ino| {

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use tracing::Level;
 use types::mdsmap::{MdsMap, state};
-use types::{Epoch, OsdMap, SnapId, Utime};
+use types::{Epoch, OsdMap, Utime};
 
 /// What a rank has done since its start, and what it holds now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -119,8 +119,6 @@ pub(crate) struct State {
     pub claims: BTreeMap<Ino, Vec<(u64, ClientId, Claim)>>,
     /// The files whose objects are being probed, with the dead writers for which that is done.
     pub probes: BTreeMap<Ino, Vec<ClientId>>,
-    /// For each cap that owes a snapshot's flush: `snap_follows` of the flushes that overtook it.
-    pub overtaking: BTreeMap<(Ino, ClientId), BTreeSet<SnapId>>,
     /// Clients need this OSD map before they use a cap: it fences the last holder.
     pub barrier: Epoch,
     pub requests: Requests,
@@ -165,7 +163,6 @@ impl State {
             activity: Activity::default(),
             claims: BTreeMap::new(),
             probes: BTreeMap::new(),
-            overtaking: BTreeMap::new(),
             barrier: Epoch(0),
             requests: Requests::default(),
             waiters: Waiters::default(),

@@ -79,7 +79,10 @@ impl Store {
                 self.tables.reset();
                 self.scrub.wants_number_check = true;
             }
-            Event::NoOp(no_op) => self.replay_tables(&no_op.padding)?,
+            Event::NoOp(no_op) => {
+                self.replay_tables(&no_op.padding)?;
+                self.replay_overtaking(&no_op.padding)?;
+            }
             Event::TableServer(_) | Event::SubtreeMapTest(_) => {}
             Event::Segment(_) | Event::Lid(_) => {}
             Event::Other { code, .. } if EVENTS_OF_PEERS.contains(&code) => return Err(several_ranks()),

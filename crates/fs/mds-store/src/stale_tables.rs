@@ -8,6 +8,7 @@
 //! also checked against the unused numbers.
 
 use crate::output::{Failure, Output};
+use crate::overtaking::Overtaking;
 use crate::state::Store;
 use crate::tables::Session;
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use denc::{Decoder, DencError, Encoder, Features};
 use fs_types::event::{Event, NoOp};
 use fs_types::stored::{InoTable, SessionMapHeader, SessionRecord, SnapTable};
 use fs_types::{ClientId, Ino};
+use std::collections::BTreeMap;
 
 /// What the padding of a copy begins with.
 const MAGIC: &[u8] = b"loligo tables v1";
@@ -24,6 +26,7 @@ struct TablesCopy {
     snaps: SnapTable,
     sessions_version: u64,
     sessions: Vec<SessionRecord>,
+    overtaking: BTreeMap<(Ino, ClientId), Overtaking>,
 }
 
 impl TablesCopy {
@@ -31,7 +34,13 @@ impl TablesCopy {
         // Its own buffer, since the tables would keep a whole object of the journal alive.
         let bytes = Bytes::copy_from_slice(bytes);
         let mut d = Decoder::new(&bytes);
-        Ok(TablesCopy { inos: d.get()?, snaps: d.get()?, sessions_version: d.get()?, sessions: d.get()? })
+        Ok(TablesCopy {
+            inos: d.get()?,
+            snaps: d.get()?,
+            sessions_version: d.get()?,
+            sessions: d.get()?,
+            overtaking: d.get()?,
+        })
     }
 }
 
@@ -48,6 +57,7 @@ impl Store {
         for session in tables.sessions.values() {
             e.put(&session.record);
         }
+        e.put(&tables.overtaking);
 
         self.submit(&Event::NoOp(NoOp { padding: e.finish() }));
     }
@@ -73,6 +83,7 @@ impl Store {
             self.correct_sessions(copy.sessions);
         }
 
+        self.tables.overtaking = copy.overtaking;
         Ok(())
     }
 

@@ -5,6 +5,7 @@
 //! same path.
 
 use crate::output::{Failure, Seq};
+use crate::overtaking::Overtaking;
 use bytes::Bytes;
 use fs_types::event::{self, MetaBlob, TableOp};
 use fs_types::stored::{InoTable, PendingChange, SessionRecord, SnapMutation, SnapTable};
@@ -36,6 +37,8 @@ pub(crate) struct Tables {
     pub sessions_version: u64,
     /// The numbers that all sessions have, once the store is open.
     preallocated: IntervalSet,
+    /// Only the journal has these.
+    pub overtaking: BTreeMap<(Ino, ClientId), Overtaking>,
     /// The last event that changed the table of snapshots.
     pub last_snap_change: Seq,
     /// The versions that were last read or written.

@@ -95,36 +95,43 @@ impl State {
         Ok(())
     }
 
+    /// A removed snapshot counts too, since a client may still owe its flush.
+    pub(crate) fn has_had_snapshots(&self, ino: Ino) -> bool {
+        self.store.snap_context(ino).seq > SnapId(1)
+    }
+
     /// A snapshot's flush waits for the writeback, so flushes of newer attributes can overtake it.
     fn note_overtaking(&mut self, client: ClientId, report: &MClientCaps) {
         let cap = (report.ino, client);
         if !report.flags.contains(CapMessageFlags::PENDING_CAPSNAP) {
-            self.overtaking.remove(&cap);
+            self.store.clear_overtaking(cap);
         } else if !report.dirty.is_empty() && report.snap_follows <= self.store.newest_snap() {
-            self.overtaking.entry(cap).or_default().insert(report.snap_follows);
+            self.store.note_overtaking(cap, report.snap_follows, report.dirty & Caps::ANY_WR);
+        } else if report.dirty.is_empty() && !report.caps.intersects(Caps::FILE_EXCL | Caps::FILE_WR) {
+            // The client has flushed everything, and a request of its own may now set the file's times.
+            self.store.note_overtaking(cap, self.store.snap_context(report.ino).seq, Caps::NONE);
         }
+    }
+
+    /// The flushes that have overtaken a snapshot's flush, oldest first: what each follows, and its bits.
+    fn overtaking(&self, client: ClientId, flush: &MClientCaps) -> impl Iterator<Item = (&SnapId, &Caps)> {
+        let all = self.store.overtaking().get(&(flush.ino, client)).into_iter().flatten();
+        all.filter(|(follows, _)| **follows > flush.snap_follows)
     }
 
     /// True when the flush's own snapshot is gone, and the next one already has newer attributes.
     fn is_overtaken(&self, client: ClientId, flush: &MClientCaps) -> bool {
-        let mut overtaking = self.overtaking.get(&(flush.ino, client)).into_iter().flatten();
-        let Some(newer) = overtaking.find(|follows| **follows > flush.snap_follows) else { return false };
+        let Some((newer, _)) = self.overtaking(client, flush).next() else { return false };
 
         let snaps = self.store.snap_context(flush.ino).snaps;
         !snaps.iter().any(|snap| *snap > flush.snap_follows && snap <= newer)
     }
 
-    /// True when a snapshot's flush would change the present version, although its client has given up `Ax`.
-    /// The client flushed its mode and owner then, and another may have changed them since.
+    /// True when the client has given up `Ax` without an overtaking flush of it. So it had flushed its mode and
+    /// owner before the snapshot, and another client may have changed them since.
     fn has_outdated_mode(&self, client: ClientId, flush: &MClientCaps) -> bool {
-        let ino = flush.ino;
-        if self.caps.get(ino, client).is_some_and(|cap| cap.held.contains(Caps::AUTH_EXCL)) {
-            return false;
-        }
-
-        let snaps = self.store.snap_context(ino).snaps;
-        let next = snaps.iter().filter(|snap| **snap > flush.snap_follows).min();
-        next.zip(self.store.node(ino)).is_some_and(|(snap, node)| *snap >= node.first())
+        let is_held = self.caps.get(flush.ino, client).is_some_and(|cap| cap.held.contains(Caps::AUTH_EXCL));
+        !is_held && !self.overtaking(client, flush).any(|(_, bits)| bits.contains(Caps::AUTH_EXCL))
     }
 
     fn report(&mut self, client: ClientId, ino: Ino, seq: u32, issue_seq: u32, caps: Caps, mut wanted: Caps) {

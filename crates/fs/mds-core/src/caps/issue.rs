@@ -106,6 +106,10 @@ impl State {
         };
 
         let entitled = self.within_rights(client, standing.ino, entitled) - standing.paused;
+
+        // A snapshot's flush that still waits for the buffers is judged by whether `Ax` was given up since.
+        let regains = (entitled - cap.held).contains(Caps::AUTH_EXCL) && cap.held.contains(Caps::FILE_BUFFER);
+        let entitled = entitled - Caps::AUTH_EXCL.when(regains && self.has_had_snapshots(standing.ino));
         let taken = policy::conflicts(standing.held.without(cap.held))
             .when(!planted!(self, GrantBeforeRelease))
             | self.forbidden(standing.ino, client);
@@ -233,7 +237,7 @@ impl State {
     /// Removes a cap. `is_flushed`: its client has reported the size of all that it wrote.
     pub(crate) fn remove_cap(&mut self, ino: Ino, client: ClientId, is_flushed: bool) {
         let cap = self.caps.remove(ino, client).unwrap_or_default();
-        self.overtaking.remove(&(ino, client));
+        self.store.clear_overtaking((ino, client));
         self.recovery.owed_snap_flushes.remove(&(client, ino));
         self.store.focus(ino, cap.slot);
         if !self.caps.any(ino) && self.recovery.unloaded.remove(&ino).is_none() {

@@ -5,6 +5,7 @@ mod data;
 mod failover;
 mod history;
 mod lab;
+mod late_flushes;
 mod locks;
 mod names;
 mod outages;
