@@ -4,7 +4,7 @@
 //! inodes of millions of caps beside that, a few at a time.
 
 use crate::blocked::{Blocked, Waiter};
-use crate::caps::Cap;
+use crate::caps::{Cap, LEASE_TIME};
 use crate::session::{Session, Status};
 use crate::state::State;
 use fs_types::client::{CapOp, CapPeer, MClientCaps, MClientReconnect};
@@ -85,6 +85,7 @@ impl State {
             session.status = Status::Open;
             self.recovery.awaited.remove(&client);
             self.recovery.outdated.push(client);
+            self.recovery.former_leases.entry(client).or_default();
             self.welcome(client, self.store.durable());
         }
     }
@@ -158,6 +159,31 @@ impl State {
         self.recovery.queue =
             writing.into_iter().chain(self.store.files_with_writers()).chain(idle).collect();
         self.store.flush();
+    }
+
+    /// No reconnect brings leases back, but libcephfs keeps those on directories that are in use. So until they
+    /// have ended, a client with a cap on such a directory or its parent is taken to have one.
+    pub(crate) fn assume_former_leases(&mut self, dir: Ino, name: &[u8], author: ClientId) {
+        if self.recovery.former_leases.is_empty() || !self.is_serving() {
+            return;
+        }
+        if self.now.since(self.recovery.since) > LEASE_TIME {
+            return self.recovery.former_leases.clear();
+        }
+
+        let Some(entry) = self.store.peek(dir, name, SnapId::HEAD) else { return };
+        if !self.store.node(entry.ino).is_some_and(|node| node.inode().mode.is_dir()) {
+            return;
+        }
+
+        for client in self.caps.holders(dir).chain(self.caps.holders(entry.ino)) {
+            if client != author
+                && let Some(assumed) = self.recovery.former_leases.get_mut(&client)
+                && assumed.insert(entry.ino)
+            {
+                self.leases.insert(dir, name, client, self.now);
+            }
+        }
     }
 
     /// Loads the next inodes with reconnected caps.

@@ -270,6 +270,7 @@ impl State {
             return false;
         }
 
+        self.assume_former_leases(dir, name, author);
         let mut holders = Vec::new();
         let any = self.leases.revoke(dir, name, author, &mut holders);
         for (client, seq) in holders {

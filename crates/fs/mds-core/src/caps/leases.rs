@@ -45,6 +45,11 @@ impl Leases {
             return None;
         }
 
+        Some(self.insert(dir, name, client, now))
+    }
+
+    /// Notes a lease even if there are too many, and returns its number.
+    pub fn insert(&mut self, dir: Ino, name: &[u8], client: ClientId, now: Utime) -> u32 {
         self.last_seq = self.last_seq.wrapping_add(1);
         let name: Arc<[u8]> = name.into();
         let seq = self.last_seq;
@@ -53,7 +58,7 @@ impl Leases {
         holders.reserve_exact(1);
         holders.push(Lease { client, seq, is_revoked: false });
         self.expiries.push_back(Expiry { at: now + LEASE_TIME, dir, name, client, seq });
-        Some(seq)
+        seq
     }
 
     /// Marks the leases of all but `author` as revoked, and adds those to `fresh` that were not yet. True if

@@ -281,3 +281,27 @@ fn bits_that_were_given_back_stay_away_from_others_until_the_last_repeated_flush
     lab.obey_all();
     assert_eq!(target(&lab.reply(Y, stat).unwrap()).size, 43);
 }
+
+#[test]
+fn a_directory_is_removed_only_when_the_last_daemons_leases_are_back_or_over() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["early", "late"]);
+    for name in ["early", "late"] {
+        lab.call(Y, &request(Op::Lookup(Caps::NONE), Ino::ROOT, name));
+    }
+    lab.wait(1);
+    lab.fail_over();
+    lab.come_back(X);
+    lab.come_back(Y);
+
+    let removal = lab.submit(X, &request(Op::Rmdir, Ino::ROOT, "early"));
+    lab.obey_all();
+    assert_eq!(lab.reply(X, removal), None);
+
+    let revocation = lab.take::<MClientLease>(Y).remove(0);
+    lab.send(Y, &MClientLease { action: LeaseAction::Release, ..revocation }, 0);
+    assert!(lab.reply(X, removal).is_some());
+
+    lab.wait(11);
+    lab.run(Op::Rmdir, "late").unwrap();
+}

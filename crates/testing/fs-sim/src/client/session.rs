@@ -2,6 +2,7 @@
 
 use super::call::Output;
 use super::state::{Client, Session};
+use crate::model::is_dir;
 use denc::DencError;
 use fs_types::client::{
     CapReconnect, FileLock, LeaseAction, LockType, MClientCapRelease, MClientCaps, MClientLease,
@@ -225,10 +226,12 @@ impl Client {
         self.pushes = 0;
 
         // No MDS takes leases over. Linux drops all, and libcephfs those of names that are not in use.
-        self.inodes
-            .values_mut()
-            .flat_map(|dir| dir.names.values_mut())
-            .for_each(|dentry| dentry.lease = None);
+        for dentry in self.inodes.values_mut().flat_map(|dir| dir.names.values_mut()) {
+            let is_in_use = dentry.target.is_some_and(|target| is_dir(target.node));
+            if self.is_like_linux || !is_in_use {
+                dentry.lease = None;
+            }
+        }
         self.resend_requests();
 
         let mut message = MClientReconnect::default();
