@@ -40,7 +40,7 @@ impl OsdCore {
 
         self.send_mon(&MMonSubscribe { what, ..Default::default() });
         self.send_mon(&MMonGetVersion { handle: 1, what: "osdmap".to_owned() });
-        self.claim_crush_location();
+        self.mon.must_claim_location = self.phase != Phase::Active;
         self.clog.reconnected();
         self.hb.forget_reports();
         self.told_silence.at = Duration::ZERO;
@@ -56,7 +56,8 @@ impl OsdCore {
     /// session: the monitors answer "no change" cheaply.
     fn claim_crush_location(&mut self) {
         let id = self.cfg.whoami.0;
-        if self.cfg.crush_location.is_empty() || self.phase == Phase::Active {
+        let is_due = std::mem::take(&mut self.mon.must_claim_location);
+        if !is_due || self.cfg.crush_location.is_empty() {
             return;
         }
 
@@ -115,6 +116,20 @@ impl OsdCore {
             return self.stop(format!("e{} says that osd.{me} is to stop", self.map.epoch), false);
         }
 
+        if let Some(uuid) = self.map.uuid(me)
+            && self.map.exists(me)
+            && !uuid.is_zero()
+            && uuid != self.sb.osd_fsid
+        {
+            let own = self.sb.osd_fsid;
+            return self.stop(format!("osd.{me} has the uuid {uuid}, but this store has {own}"), true);
+        }
+        if self.awaits_other_process() {
+            return;
+        }
+
+        // Only now: a former disk or a copy must not move the real OSD to its own host.
+        self.claim_crush_location();
         if !self.map.has_flag(flag::NOUP) {
             self.send_boot();
         }
@@ -193,7 +208,7 @@ impl OsdCore {
             reach.restart();
         }
 
-        if self.reaches_peers() {
+        if self.reaches_peers() && !self.awaits_other_process() {
             self.send_boot();
         } else {
             self.phase = Phase::Preboot;
@@ -274,7 +289,8 @@ impl OsdCore {
         let up_from = self.map.info(me).map_or(Epoch(0), |i| i.up_from);
         // Only a process that was up itself can speak of its end: what came before it is known to be dead
         // from its boot on.
-        if self.mon.boot_epoch == Epoch(0) || self.map.is_up(me) || dead >= up_from {
+        let was_up_last = self.mon.boot_epoch > Epoch(0) && up_from <= self.sb.mounted;
+        if !was_up_last || self.map.is_up(me) || dead >= up_from {
             return;
         }
 

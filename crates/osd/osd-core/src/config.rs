@@ -8,7 +8,7 @@ use osd_ops::Limits;
 use pg::PgConfig;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::{AddrVec, Fsid, OsdId};
+use types::{AddrVec, EntityAddr, Fsid, OsdId};
 
 /// Addresses of an OSD, as it announces them when it boots.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -29,13 +29,48 @@ impl OsdAddrs {
     pub(crate) fn is_public(&self, addrs: &AddrVec) -> bool {
         *addrs == self.public || matches!(&addrs.0[..], [only] if self.public.legacy() == Some(only))
     }
+
+    /// True if this process listens on the address's IP and port, whatever its nonce.
+    pub(crate) fn has_socket_of(&self, addr: &EntityAddr) -> bool {
+        let listeners = [&self.public, &self.cluster, &self.hb_back, &self.hb_front];
+        listeners.iter().flat_map(|addrs| &addrs.0).any(|own| own.sock == addr.sock)
+    }
 }
+
+/// A safeguard that the simulation can leave out, to show that it finds the fault.
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Planted {
+    /// The OSD starts on the store of another OSD or cluster.
+    TrustsAnyStore,
+    /// An incremental is applied without a look at its `full_crc`.
+    IgnoresMapCrc,
+    /// The OSD boots although another process with its id answers.
+    DisplacesLivingOsd,
+}
+
+/// True if the configuration leaves this safeguard out.
+#[cfg(feature = "planted")]
+macro_rules! planted {
+    ($cfg:expr, $bug:ident) => {
+        $cfg.planted == Some($crate::config::Planted::$bug)
+    };
+}
+
+#[cfg(not(feature = "planted"))]
+macro_rules! planted {
+    ($cfg:expr, $bug:ident) => {
+        false
+    };
+}
+
+pub(crate) use planted;
 
 /// Start configuration.
 #[derive(Clone, Debug)]
 pub struct OsdConfig {
     pub whoami: OsdId,
-    /// The cluster that the conf names; zero to take the superblock's.
+    /// The cluster to which the store must belong; zero if that is not known.
     pub fsid: Fsid,
     /// Where it listens.
     pub addrs: OsdAddrs,
@@ -81,6 +116,8 @@ pub struct OsdConfig {
     pub complaint_time: Duration,
     /// Which ended ops are remembered, as it is at the start.
     pub op_history: HistoryConfig,
+    #[cfg(feature = "planted")]
+    pub planted: Option<Planted>,
 }
 
 impl OsdConfig {
@@ -111,6 +148,8 @@ impl OsdConfig {
             fairness: FairConfig::default(),
             complaint_time: Duration::from_secs(30),
             op_history: HistoryConfig::default(),
+            #[cfg(feature = "planted")]
+            planted: None,
         }
     }
 }

@@ -6,8 +6,9 @@
 //! - Every transaction of a PG is known by its token. Commits arrive in the order of the queue.
 //! - A peer is believed only as far as its session has proven.
 
-use crate::config::OsdConfig;
+use crate::config::{OsdConfig, planted};
 use crate::counters::{Declared, Window};
+use crate::duplicate::Duplicates;
 use crate::event::{LogLevel, Net, OsdEffect, OsdEvent, SessionId};
 use crate::fair_queue::FairQueue;
 use crate::heartbeat::Heartbeats;
@@ -137,6 +138,7 @@ pub struct OsdCore {
     pub(crate) hb: Heartbeats,
     /// From the map that marked this process down until it is up again.
     pub(crate) reach: Option<Reach>,
+    pub(crate) duplicates: Duplicates,
     /// The OSDs that are up are on more than one machine.
     pub(crate) has_other_hosts: bool,
     pub(crate) told_silence: ToldSilence,
@@ -233,6 +235,10 @@ pub(crate) struct MonState {
     pub open: bool,
     /// Newest osdmap epoch that the monitors named.
     pub newest_known: Option<Epoch>,
+    /// The epoch whose incremental does not lead from our newest map to the one that it promises.
+    pub mismatch: Option<Epoch>,
+    /// This session has yet to claim the OSD's place in the CRUSH map.
+    pub must_claim_location: bool,
     pub up_thru_wanted: Epoch,
     /// The requests of this event, which leave as one message.
     pub pg_temp_wanted: BTreeMap<types::PgId, Vec<OsdId>>,
@@ -278,21 +284,21 @@ impl OsdCore {
     /// Starts from a store that `--mkfs` made. Times are the wall clock and the host's monotonic clock.
     /// PGs are loaded and brought to the newest stored map.
     pub fn load(
-        mut cfg: OsdConfig,
+        cfg: OsdConfig,
         (now, mono): (Utime, Duration),
         mut random: Box<dyn FnMut() -> u64>,
         store: &mut dyn ObjectStore,
     ) -> Result<OsdCore, LoadError> {
         let sb = Superblock::load(store)?;
-        cfg.whoami = sb.whoami;
-        if cfg.fsid.is_zero() {
-            cfg.fsid = sb.cluster_fsid;
+        if !planted!(cfg, TrustsAnyStore) {
+            sb.check_owner(cfg.fsid, cfg.whoami)?;
         }
 
         let mut maps = MapStore::new(cfg.map_cache);
         #[cfg(feature = "planted")]
         {
             maps.skips_kept_maps = cfg.pg.planted == Some(pg::Planted::SkipsKeptMaps);
+            maps.ignores_crc = planted!(cfg, IgnoresMapCrc);
         }
         let map = match maps.get(store, sb.newest_map)? {
             Some(m) => m,
@@ -320,6 +326,7 @@ impl OsdCore {
             clog: Default::default(),
             hb: Heartbeats::new(cfg.heartbeat),
             reach: None,
+            duplicates: Duplicates::default(),
             has_other_hosts: false,
             told_silence: ToldSilence::default(),
             stalls: Default::default(),
@@ -529,6 +536,7 @@ impl OsdCore {
                 self.rebinding = false;
                 self.maybe_boot(store);
             }
+            OsdEvent::Refused { osd } if osd == self.cfg.whoami => self.on_own_address_refused(store),
             OsdEvent::Refused { osd } => self.on_refused(osd),
             OsdEvent::PingsDelivered { osd, net } => self.on_pings_delivered(osd, net),
             OsdEvent::StoreFailed(why) => self.stop(format!("the object store failed: {why}"), true),
@@ -641,6 +649,7 @@ impl OsdCore {
             self.tick_scrubs(store);
             self.send_cluster_log();
             self.tick_boot();
+            self.tick_duplicates(store);
             self.tick_stalls(store);
             self.tick_fullness(store);
             self.tend_maps(store);

@@ -65,15 +65,15 @@ impl OsdCore {
         if taken.missing_from.is_some() {
             return self.subscribe_maps();
         }
-        if taken.maps.is_empty() {
-            return;
-        }
 
-        self.sb = sb;
-        self.sb.save(&mut txn);
-        self.arriving.extend(taken.maps);
-        let newest = self.sb.newest_map;
-        self.queue(store, txn, TokenOwner::Maps(newest));
+        if !taken.maps.is_empty() {
+            self.sb = sb;
+            self.sb.save(&mut txn);
+            self.arriving.extend(taken.maps);
+            let newest = self.sb.newest_map;
+            self.queue(store, txn, TokenOwner::Maps(newest));
+        }
+        self.follow_mismatch(taken.mismatch);
     }
 
     /// True when records have begun to use the store's reserve. On a small store it is true sooner: there
@@ -176,6 +176,7 @@ impl OsdCore {
                 let up_from = map.info(me).map_or(Epoch(0), |i| i.up_from);
                 if up_from > self.mon.boot_epoch {
                     self.phase = Phase::Active;
+                    self.forget_other_process();
                     // After a fault of the network, TCP may need minutes to resume the old session.
                     if self.reach.take().is_some() {
                         self.dial_mgr();

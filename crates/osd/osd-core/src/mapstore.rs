@@ -12,7 +12,7 @@ use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use thiserror::Error;
-use types::osdmap::{ApplyError, OsdMap, OsdMapIncremental, reads_every_encoding};
+use types::osdmap::{OsdMap, OsdMapIncremental, reads_every_encoding};
 use types::{Epoch, Fsid};
 
 /// Why a map message was refused.
@@ -24,14 +24,6 @@ pub enum MapError {
         epoch: Epoch,
         #[source]
         source: DencError,
-    },
-    /// The incremental does not fit the map before it.
-    #[error("epoch {epoch}: incremental does not apply")]
-    Apply {
-        epoch: Epoch,
-        /// Why.
-        #[source]
-        source: ApplyError,
     },
     /// The map that an incremental follows is not there.
     #[error("epoch {0}: the map before it is not in the store")]
@@ -56,6 +48,8 @@ pub struct TakenMaps {
     pub maps: Vec<Arc<OsdMap>>,
     /// First epoch that is missing before what the message brought, to be asked for.
     pub missing_from: Option<Epoch>,
+    /// The epoch whose incremental does not lead to the map that it promises. Nothing from there on is taken.
+    pub mismatch: Option<Epoch>,
 }
 
 #[derive(Debug, Default)]
@@ -66,8 +60,9 @@ pub struct MapStore {
     /// epochs, where there are any, and the newest full map.
     recent_incs: BTreeMap<Epoch, Option<Bytes>>,
     newest_full: Option<(Epoch, Bytes)>,
-    /// A planted bug, for the simulation.
+    /// Planted bugs, for the simulation.
     pub(crate) skips_kept_maps: bool,
+    pub(crate) ignores_crc: bool,
 }
 
 /// Epochs kept although the monitors have trimmed them would serve nobody; epochs dropped in one transaction.
@@ -150,18 +145,21 @@ impl MapStore {
         let mut previous = self.get(store, sb.newest_map).ok().flatten();
         while next <= last {
             let map = match (msg.maps.get(&next), msg.incremental_maps.get(&next)) {
-                (Some(full), _) => decode_full(next, full)?,
+                (Some(full), _) => Some(decode_full(next, full)?),
                 // The first incremental of a cluster carries its full map.
                 (None, Some(inc)) if next == Epoch(1) => {
-                    apply(next, &OsdMap { fsid: msg.fsid, ..OsdMap::default() }, inc)?
+                    self.apply(next, &OsdMap { fsid: msg.fsid, ..OsdMap::default() }, inc)?
                 }
                 (None, Some(inc)) => match &previous {
-                    Some(p) => apply(next, p, inc)?,
+                    Some(p) => self.apply(next, p, inc)?,
                     None => return Err(MapError::NoPrevious(next)),
                 },
                 (None, None) => break,
             };
-            let map = Arc::new(map);
+            let Some(map) = map.map(Arc::new) else {
+                taken.mismatch = Some(next);
+                break;
+            };
 
             // Copies, or they would keep the message's whole buffer.
             let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
@@ -187,6 +185,25 @@ impl MapStore {
         }
 
         Ok(taken)
+    }
+
+    /// The map to which an incremental leads. `None` if it does not fit `previous`, or if the result lacks the
+    /// checksum that it promises.
+    pub(crate) fn apply(
+        &self,
+        epoch: Epoch,
+        previous: &OsdMap,
+        bytes: &Bytes,
+    ) -> Result<Option<OsdMap>, MapError> {
+        let inc = denc::from_bytes::<OsdMapIncremental>(bytes)
+            .map_err(|source| MapError::Malformed { epoch, source })?;
+        if inc.epoch != epoch {
+            return Err(MapError::WrongEpoch { epoch, actual: inc.epoch });
+        }
+
+        let Ok(map) = previous.with_incremental(&inc) else { return Ok(None) };
+        let is_unchecked = inc.full_crc == 0 || self.ignores_crc;
+        if is_unchecked || map.crc_for(inc.features()) == inc.full_crc { Ok(Some(map)) } else { Ok(None) }
     }
 
     /// Drops maps below `keep_from` from the store, some at a time.
@@ -233,18 +250,6 @@ fn decode_full(epoch: Epoch, bytes: &Bytes) -> Result<OsdMap, MapError> {
     if map.epoch != epoch {
         return Err(MapError::WrongEpoch { epoch, actual: map.epoch });
     }
-    Ok(map)
-}
-
-fn apply(epoch: Epoch, previous: &OsdMap, bytes: &Bytes) -> Result<OsdMap, MapError> {
-    let inc = denc::from_bytes::<OsdMapIncremental>(bytes)
-        .map_err(|source| MapError::Malformed { epoch, source })?;
-    if inc.epoch != epoch {
-        return Err(MapError::WrongEpoch { epoch, actual: inc.epoch });
-    }
-
-    let mut map = previous.clone();
-    map.apply_incremental(&inc).map_err(|source| MapError::Apply { epoch, source })?;
     Ok(map)
 }
 

@@ -82,6 +82,7 @@ impl OsdCore {
         match msg.header.kind {
             MOsdMap::KIND => {
                 let Some(m) = self.decoded::<MOsdMap>(&msg) else { return };
+                self.check_history(&m, store);
                 self.cluster_oldest = self.cluster_oldest.max(m.oldest);
                 self.on_osd_map(&m, store);
             }

@@ -42,6 +42,9 @@ impl OsdCore {
         if m.fsid != self.map.fsid {
             return;
         }
+        if from == self.cfg.whoami {
+            return self.on_own_ping(session, m);
+        }
         self.leases.heard(from, m.map_epoch);
 
         let Some(side) = net.heartbeat_side() else { return };

@@ -63,9 +63,8 @@ impl OsdCore {
             return Some(if is_active { config.host_grace / reports } else { config.report_again });
         }
 
-        // No other host can witness that we live, and an OSD that is down may say that we do not.
-        let is_unwatched = is_active && !self.has_other_hosts && self.map.num_up() < self.map.num_osds();
-        is_unwatched.then_some(config.report_again)
+        // An OSD that is down may say that we are dead, and no host that is up may be left to contradict it.
+        if is_active && self.map.num_up() < self.map.num_osds() { Some(config.report_again) } else { None }
     }
 
     /// Sends all clients the map in which an OSD has gone down. One that waits for that OSD sends us nothing

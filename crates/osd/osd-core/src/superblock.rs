@@ -59,6 +59,14 @@ pub enum LoadError {
     /// No superblock: `--mkfs` was not run.
     #[error("the store has no OSD superblock: was --mkfs run?")]
     NoSuperblock,
+    #[error(
+        "the store belongs to cluster {stored}, not to {wanted}: check which disk the OSD's folder names"
+    )]
+    OtherCluster { stored: Fsid, wanted: Fsid },
+    #[error(
+        "the store belongs to osd.{stored}, not to osd.{wanted}: check which disk the OSD's folder names"
+    )]
+    OtherOsd { stored: OsdId, wanted: OsdId },
     /// The stored bytes are wrong.
     #[error("stored {what} is damaged")]
     Damaged {
@@ -106,6 +114,18 @@ impl Superblock {
         };
         denc::from_bytes_exact(&bytes)
             .map_err(|source| LoadError::Damaged { what: "osd_superblock".to_owned(), source })
+    }
+
+    /// Refuses the store of another OSD, or of another cluster. A `cluster` of zero is not compared.
+    pub(crate) fn check_owner(&self, cluster: Fsid, osd: OsdId) -> Result<(), LoadError> {
+        if !cluster.is_zero() && cluster != self.cluster_fsid {
+            return Err(LoadError::OtherCluster { stored: self.cluster_fsid, wanted: cluster });
+        }
+        if osd != self.whoami {
+            return Err(LoadError::OtherOsd { stored: self.whoami, wanted: osd });
+        }
+
+        Ok(())
     }
 
     /// Adds its writing to `txn`.

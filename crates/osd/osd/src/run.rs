@@ -18,13 +18,14 @@ use runtime::program::Open;
 use runtime::{Config, Daemon, Log, PerfCounters, Process, System, listen};
 use std::net::IpAddr;
 use std::os::fd::{BorrowedFd, OwnedFd};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::Notify;
-use types::{AddrVec, EntityName, EntityType, OsdId};
+use types::{AddrVec, EntityName, EntityType, Fsid, OsdId};
 
 /// How long the store may take for a checkpoint at the start or the end.
 const CLOSE: Duration = Duration::from_secs(20);
@@ -55,6 +56,18 @@ fn bind(config: &Config, m: &Messenger, ip: IpAddr) -> anyhow::Result<AddrVec> {
         .with_context(|| format!("cannot listen on {ip}"))
 }
 
+/// The cluster that the configuration names, or else the OSD's folder.
+fn cluster_fsid(config: &Config) -> Option<Fsid> {
+    if let Ok(fsid) = config.str("fsid").parse::<Fsid>()
+        && !fsid.is_zero()
+    {
+        return Some(fsid);
+    }
+
+    let file = Path::new(&config.str("osd_data")).join("ceph_fsid");
+    std::fs::read_to_string(file).ok()?.trim().parse().ok()
+}
+
 pub fn osd_config(
     config: &Config,
     number: i32,
@@ -62,9 +75,7 @@ pub fn osd_config(
     size_bytes: u64,
 ) -> anyhow::Result<OsdConfig> {
     let mut c = OsdConfig::new(OsdId(number));
-    if let Ok(fsid) = config.str("fsid").parse() {
-        c.fsid = fsid;
-    }
+    c.fsid = cluster_fsid(config).unwrap_or_default();
     c.metadata = location::metadata(config, devices, size_bytes);
     c.crush_location = location::crush_location(config);
 

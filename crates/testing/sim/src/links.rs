@@ -5,7 +5,7 @@ use crate::event::Ev;
 use crate::net::{Chan, End, Node, Sid};
 use crate::world::World;
 use messages::Message;
-use types::{EntityAddr, EntityName, OsdId};
+use types::{EntityAddr, EntityName};
 
 impl World {
     /// Opens a session to whoever listens (or listened) at `target`.
@@ -70,9 +70,9 @@ impl World {
                     // nothing.
                     if let (Node::Osd(i), Node::Osd(peer), Chan::Osd(net)) = (a.node, b.node, chan)
                         && let Some(run) = self.osds[i].run.as_ref()
-                        && run.core.is_at(OsdId(peer as i32), net, &types::AddrVec(vec![target]))
+                        && run.core.is_at(self.osd_id(peer), net, &types::AddrVec(vec![target]))
                     {
-                        let ev = osd_core::OsdEvent::Refused { osd: OsdId(peer as i32) };
+                        let ev = osd_core::OsdEvent::Refused { osd: self.osd_id(peer) };
                         self.osd_event(i, ev);
                     }
                     self.end_now(sid, 0);
@@ -190,7 +190,7 @@ impl World {
     fn name_of(&self, node: Node) -> EntityName {
         match node {
             Node::Mon => EntityName::mon(0),
-            Node::Osd(i) => EntityName::osd(OsdId(i as i32)),
+            Node::Osd(i) => EntityName::osd(self.osd_id(i)),
             Node::Client(c) => EntityName::client(self.clients[c].gid),
         }
     }

@@ -28,7 +28,8 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
                  no-undo, undo-dropped-early, undo-forgets-data, longest-shard-log-wins, delta-forgets-old-data;
                  with --cruel: peered-counts-as-started, lost-osd-vouches, new-disk-vouches, gap-counts-as-idle,
                  skips-kept-maps, purges-while-unfound, waits-for-dead-stand-in, drops-held-messages,
-                 shortest-shard-log-wins, trim-without-primary; with --outages: lease-outlasts-detector;
+                 shortest-shard-log-wins, trim-without-primary, trusts-any-store, ignores-map-crc,
+                 displaces-living-osd; with --outages: lease-outlasts-detector;
                  with --limping: limp-ignores-place
 --outages        hosts fail in whole or in part, with the default timers, and requests have a deadline
 --limping        on such hosts, an OSD limps: it must be found, and no other

@@ -9,7 +9,7 @@ use crate::options::Inject;
 use crate::world::World;
 use mon_core::{Batch, MemberReport, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role};
 use std::collections::BTreeMap;
-use types::{AddrVec, EntityName, OsdId};
+use types::{AddrVec, EntityName};
 
 impl World {
     /// Starts the monitor's process; nothing when it runs.
@@ -106,6 +106,12 @@ impl World {
         self.mon.env.now.set(now);
         let Some(core) = self.mon.core.as_mut() else { return };
         let effects = core.handle(now, event);
+        if let Some(reason) = core.staleness().map(str::to_owned) {
+            if !self.cruelty.has_old_monitor {
+                self.fail(format!("the monitor takes its store for outdated: {reason}"));
+            }
+            return self.crash_mon();
+        }
         self.note_osdmap();
 
         for e in effects {
@@ -217,8 +223,8 @@ impl World {
                     l.end == End { node: from, inc } && l.chan == Chan::Osd(osd_core::Net::Public)
                 });
                 let addr = addrs.map(|(a, _)| *a).unwrap_or_default();
-                let name = EntityName::osd(OsdId(i as i32));
-                (format!("osd.{i}"), name, 1000 + i as u64, AddrVec(vec![addr]), "allow profile osd")
+                let name = EntityName::osd(self.osd_id(i));
+                (name.to_string(), name, 1000 + i as u64, AddrVec(vec![addr]), "allow profile osd")
             }
             Node::Client(c) => {
                 let gid = self.clients[c].gid;

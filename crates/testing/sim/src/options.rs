@@ -74,7 +74,9 @@ pub enum Inject {
     Ranges(pg::Planted),
     /// A safeguard of the OSDs is left out. Only cruel runs or outages find that.
     Safeguard(pg::Planted),
-    /// The same in the monitor.
+    /// An OSD trusts a store, a map or its own id. Only cruel runs find that.
+    Identity(osd_core::config::Planted),
+    /// A safeguard of the monitor is left out.
     Mon(mon_core::Planted),
     /// A bug of the store.
     Store(store_core::Planted),
@@ -82,7 +84,7 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 39] = [
+    pub const ALL: [(&'static str, Inject); 42] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -117,6 +119,9 @@ impl Inject {
         ("drops-held-messages", Inject::Safeguard(pg::Planted::DropsHeldMessages)),
         ("shortest-shard-log-wins", Inject::Safeguard(pg::Planted::ShortestShardLogWins)),
         ("lease-outlasts-detector", Inject::Safeguard(pg::Planted::LeaseOutlastsDetector)),
+        ("trusts-any-store", Inject::Identity(osd_core::config::Planted::TrustsAnyStore)),
+        ("ignores-map-crc", Inject::Identity(osd_core::config::Planted::IgnoresMapCrc)),
+        ("displaces-living-osd", Inject::Identity(osd_core::config::Planted::DisplacesLivingOsd)),
         ("trim-without-primary", Inject::Mon(mon_core::Planted::TrimWithoutPrimary)),
         ("limp-ignores-place", Inject::Mon(mon_core::Planted::LimpIgnoresPlace)),
         ("overwrite-shared-unit", Inject::Store(store_core::Planted::OverwriteSharedUnit)),

@@ -12,7 +12,7 @@ use crate::world::World;
 use messages::Message;
 use objstore::{CommitToken, ObjectStore};
 use osd_core::{
-    LogLevel, Net, OsdAddrs, OsdConfig, OsdCore, OsdEffect, OsdEvent, Peer, SessionId, Superblock,
+    LoadError, LogLevel, Net, OsdAddrs, OsdConfig, OsdCore, OsdEffect, OsdEvent, Peer, SessionId, Superblock,
 };
 use rng::Rng;
 use std::collections::BTreeMap;
@@ -99,6 +99,19 @@ impl World {
             return;
         }
 
+        if let Err(e) = self.start_process(i) {
+            let mut text = e.to_string();
+            let mut cause: Option<&dyn std::error::Error> = std::error::Error::source(&e);
+            while let Some(c) = cause {
+                text += &format!(": {c}");
+                cause = c.source();
+            }
+            self.fail(format!("osd.{i} does not load: {text}"));
+        }
+    }
+
+    /// Starts a process on the node's disk. The error is the core's reason to refuse that disk.
+    pub(crate) fn start_process(&mut self, i: usize) -> Result<(), LoadError> {
         let now = self.clock_of(Node::Osd(i));
         let mono = self.mono(i);
         let has_hard_disk = self.has_hard_disk(i);
@@ -135,7 +148,10 @@ impl World {
 
         let store = match Store::open(Box::new(node.dev.clone()), config) {
             Ok(s) => s,
-            Err(e) => return self.fail(format!("osd.{i}: the store does not open after a crash: {e}")),
+            Err(e) => {
+                self.fail(format!("osd.{i}: the store does not open after a crash: {e}"));
+                return Ok(());
+            }
         };
         let tap = self.opts.inject == Some(Inject::AckBeforeSync);
         let mut store =
@@ -153,7 +169,7 @@ impl World {
 
         self.osds[i].addrs = addrs.clone();
         let at = |net: Net| AddrVec(vec![addrs[&net]]);
-        let mut cfg = OsdConfig::new(OsdId(i as i32));
+        let mut cfg = OsdConfig::new(self.osd_id(i));
         cfg.fsid = self.fsid;
         if !self.opts.outages {
             cfg.heartbeat = self.nemesis.hb_config();
@@ -185,24 +201,17 @@ impl World {
             Some(Inject::FastReadPassesQueue) => Some(pg::Planted::FastReadPassesQueue),
             Some(Inject::LogsIgnoreSpace) => Some(pg::Planted::LogsIgnoreSpace),
             Some(Inject::Shards(bug) | Inject::Ranges(bug) | Inject::Safeguard(bug)) => Some(bug),
-            Some(Inject::AckBeforeSync | Inject::Mon(_) | Inject::Store(_)) | None => None,
+            Some(Inject::AckBeforeSync | Inject::Identity(_) | Inject::Mon(_) | Inject::Store(_)) | None => {
+                None
+            }
         };
+        if let Some(Inject::Identity(bug)) = self.opts.inject {
+            cfg.planted = Some(bug);
+        }
 
         let mut rng = Rng::stream(self.rng.next_u64(), 7);
         let random = Box::new(move || rng.next_u64());
-        let mut core = match OsdCore::load(cfg, (now, mono), random, &mut store) {
-            Ok(c) => c,
-            Err(e) => {
-                let mut text = e.to_string();
-                let mut cause: Option<&dyn std::error::Error> = std::error::Error::source(&e);
-                while let Some(c) = cause {
-                    text += &format!(": {c}");
-                    cause = c.source();
-                }
-                return self.fail(format!("osd.{i} does not load: {text}"));
-            }
-        };
-
+        let mut core = OsdCore::load(cfg, (now, mono), random, &mut store)?;
         core.set_addrs(OsdAddrs {
             public: at(Net::Public),
             cluster: at(Net::Cluster),
@@ -226,6 +235,7 @@ impl World {
         self.kick_disk(i);
         self.after(MS, Ev::OsdMonLink(i, inc));
         self.after(MS, Ev::OsdTick(i, inc));
+        Ok(())
     }
 
     /// Ends an OSD's process. With `power` the disk forgets what it had not synced.
@@ -279,6 +289,7 @@ impl World {
         }
 
         self.check_no_map_skipped(i, epoch);
+        self.check_map_is_the_monitors(i, epoch);
         self.check_reservations(i);
         self.early_commits(i);
         self.kick_disk(i);
@@ -349,15 +360,22 @@ impl World {
                 };
                 self.trace.line(self.now, || format!("osd.{i}: {tag}{text}"));
                 self.check_scrub_line(i, &text);
+                if text.contains("does not lead to its checksum") && !self.cruelty.has_old_monitor {
+                    self.fail(format!("osd.{i}: {text}"));
+                }
             }
             OsdEffect::Stop { reason, failed } => {
-                if failed {
+                let is_clone = i == self.cruelty.clone.node;
+                if failed && !is_clone && !self.cruelty.has_old_monitor {
                     self.fail(format!("osd.{i} stopped itself: {reason}"));
                 }
                 self.trace.line(self.now, || format!("osd.{i} stops: {reason}"));
                 self.crash_osd(i, false);
-                let wait = self.rng.range(SEC, 5 * SEC);
-                self.after(wait, Ev::OsdStart(i));
+
+                if !is_clone {
+                    let wait = self.rng.range(SEC, 5 * SEC);
+                    self.after(wait, Ev::OsdStart(i));
+                }
             }
         }
     }
@@ -443,7 +461,7 @@ impl World {
         let (name, addr) = match from {
             Node::Osd(o) => {
                 let inc = self.osds[o].inc;
-                (EntityName::osd(OsdId(o as i32)), address(from, inc, 0))
+                (EntityName::osd(self.osd_id(o)), address(from, inc, 0))
             }
             Node::Client(c) => (EntityName::client(self.clients[c].gid), address(from, 1, 0)),
             Node::Mon => return,

@@ -22,7 +22,7 @@ use rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use testkit::Agenda;
-use types::{Fsid, Utime};
+use types::{Fsid, OsdId, Utime};
 
 /// The clock at the start of a run, in seconds.
 const EPOCH_SECS: u64 = 1_795_354_800;
@@ -268,11 +268,17 @@ impl World {
         }
     }
 
+    /// The id under which a node's process runs.
+    pub(crate) fn osd_id(&self, node: usize) -> OsdId {
+        let clone = &self.cruelty.clone;
+        OsdId(if node == clone.node { clone.original } else { node } as i32)
+    }
+
     /// True while the process lives in this incarnation.
     pub fn alive(&self, node: Node, inc: u32) -> bool {
         match node {
             Node::Mon => self.mon.core.is_some() && self.mon.inc == inc,
-            Node::Osd(i) => self.osds[i].run.is_some() && self.osds[i].inc == inc,
+            Node::Osd(i) => self.osds.get(i).is_some_and(|osd| osd.run.is_some() && osd.inc == inc),
             Node::Client(_) => true,
         }
     }
@@ -280,7 +286,7 @@ impl World {
     /// True when nothing at all answers there.
     pub fn dark(&self, node: Node) -> bool {
         match node {
-            Node::Osd(i) => self.osds[i].power_off,
+            Node::Osd(i) => self.osds.get(i).is_some_and(|osd| osd.power_off),
             Node::Mon | Node::Client(_) => false,
         }
     }

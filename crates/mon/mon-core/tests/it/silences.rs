@@ -304,6 +304,34 @@ fn the_last_host_goes_down_when_nobody_hears_it() {
     }
 }
 
+/// The hosts 0 and 1 of seven are up. osd.4 waits to boot, and reports at these seconds that it misses them.
+fn down_after_reports_of_a_waiting_osd(at: &[u64], living: &[i32]) -> Vec<i32> {
+    let mut c = Hosts::new(7);
+    let others: Vec<String> = (4..14).map(|osd| osd.to_string()).collect();
+    c.run(json!({"prefix": "osd down", "ids": others}));
+
+    for secs in (5..=30).step_by(5) {
+        c.w.advance(5);
+        living.iter().for_each(|osd| c.report(*osd, &[]));
+        if at.contains(&secs) {
+            c.report(4, &[0, 1, 2, 3].map(|osd| unreachable(osd, secs)));
+        }
+    }
+    c.down().into_iter().filter(|osd| *osd < 4).collect()
+}
+
+#[test]
+fn any_number_of_hosts_go_down_when_nobody_hears_them() {
+    let always = [5, 10, 15, 20, 25, 30];
+    assert_eq!(down_after_reports_of_a_waiting_osd(&always, &[]), [0, 1, 2, 3]);
+    assert_eq!(down_after_reports_of_a_waiting_osd(&always, &[0, 1]), [2, 3]);
+}
+
+#[test]
+fn a_monitor_that_was_deaf_itself_takes_nobody_for_mute() {
+    assert!(down_after_reports_of_a_waiting_osd(&[5, 10, 20, 25, 30], &[]).is_empty());
+}
+
 #[test]
 fn an_osd_that_has_booted_into_a_fault_is_no_witness() {
     let mut c = Hosts::new(2);

@@ -4,5 +4,6 @@ mod blocklist;
 mod client_ops;
 mod fast_reads;
 mod history;
+mod identity;
 mod pg_create;
 mod stall;

@@ -150,7 +150,7 @@ impl World {
 
         for node in nodes {
             if let Node::Osd(osd) = node
-                && self.osds[osd].presence == Presence::Hung
+                && self.osds.get(osd).is_some_and(|node| node.presence == Presence::Hung)
             {
                 self.osds[osd].deferred.push(ev);
                 return None;

@@ -19,12 +19,30 @@ impl World {
 
     /// To be called when the monitor may have a new map.
     pub(crate) fn note_osdmap(&mut self) {
-        let Some(core) = self.mon.core.as_ref().filter(|_| self.opts.cruel) else { return };
+        if !self.opts.cruel || self.cruelty.has_old_monitor {
+            return;
+        }
+        let Some(core) = &self.mon.core else { return };
         let map = core.osdmap();
 
         self.cruelty.oldest_kept = Epoch(core.view().osd.history.first);
         if self.cruelty.maps.last().is_none_or(|last| last.epoch < map.epoch) {
             self.cruelty.maps.push(map.clone());
+        }
+    }
+
+    /// To be called after each event of an OSD, with its epoch before it. Whatever history it has had, it may
+    /// act on no map that differs from the monitor's.
+    pub(crate) fn check_map_is_the_monitors(&mut self, osd: usize, before: Epoch) {
+        let (Some(run), Some(mon)) = (&self.osds[osd].run, &self.mon.core) else { return };
+        let own = run.core.map();
+        if !self.cruelty.has_old_monitor || own.epoch == before {
+            return;
+        }
+
+        let Some(monitors) = mon.view().osd.full_at(own.epoch.0) else { return };
+        if own.stored_bytes() != monitors.stored_bytes() {
+            self.fail(format!("osd.{osd} acts on a map e{} that is not the monitor's", monitors.epoch));
         }
     }
 

@@ -11,6 +11,7 @@ mod absences;
 mod bounds;
 mod copies;
 mod damage;
+mod identities;
 mod liveness;
 mod load;
 mod maps;
@@ -124,6 +125,10 @@ impl World {
             Step::DiskDies => self.disk_dies(osd),
             Step::DiskForgets => self.disk_forgets(osd),
             Step::AllCopiesRot => self.rot_all_acting_copies(),
+            Step::ForeignDisk => self.start_on_foreign_disk(osd),
+            Step::SwappedDisk => self.start_on_swapped_disk(osd),
+            Step::RunTwice => self.run_twice(osd),
+            Step::MonitorGoesBack => self.monitor_goes_back(),
             Step::ManyEpochs => self.make_many_epochs(),
             Step::Burst => self.burst(),
             Step::Snapshot => self.snapshot_image(),

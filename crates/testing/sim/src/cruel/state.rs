@@ -44,10 +44,14 @@ pub(super) enum Step {
     Repeer,
     StopIfOk,
     DestroyIfSafe,
+    ForeignDisk,
+    SwappedDisk,
+    RunTwice,
+    MonitorGoesBack,
 }
 
 /// Each step with its name in the summary, and with its weight in the runs that have it.
-const STEPS: [(Step, &str, u64); 30] = [
+const STEPS: [(Step, &str, u64); 34] = [
     (Step::Crash, "osd crashed for long", 8),
     (Step::Stop, "osd stopped for long", 6),
     (Step::Hang, "osd hung", 5),
@@ -78,12 +82,24 @@ const STEPS: [(Step, &str, u64); 30] = [
     (Step::Repeer, "pg repeer", 1),
     (Step::StopIfOk, "stopped by advice", 3),
     (Step::DestroyIfSafe, "destroyed by advice", 2),
+    (Step::ForeignDisk, "disk of another cluster", 1),
+    (Step::SwappedDisk, "disk of another osd", 1),
+    (Step::RunTwice, "osd ran twice", 2),
+    (Step::MonitorGoesBack, "monitor's store went back", 2),
 ];
 
 /// The hashes of a PG whose last current copy was destroyed.
 pub(super) struct Forfeit {
     pub(super) pg: PgId,
     pub(super) map: OsdMap,
+}
+
+/// The second process of an OSD. Its node lies behind all others, and exists only during its step.
+pub(crate) struct OsdClone {
+    pub node: usize,
+    pub original: usize,
+    /// The node's last incarnation.
+    pub inc: u32,
 }
 
 /// The state of a cruel run.
@@ -115,6 +131,9 @@ pub struct Cruelty {
     pub(super) image_writes: usize,
     /// The objects of which no copy has rotted yet.
     pub(super) sound_objects: Vec<(PoolId, String)>,
+    pub(crate) clone: OsdClone,
+    /// The monitor runs on an old copy of its store, so it and the OSDs may refuse to go on.
+    pub(crate) has_old_monitor: bool,
     /// What clients copy from.
     pub(super) template: Option<Rc<Template>>,
 }
@@ -173,6 +192,8 @@ impl Cruelty {
             extra_objects: BTreeSet::new(),
             image_writes: 0,
             sound_objects: Vec::new(),
+            clone: OsdClone { node: osds, original: 0, inc: 0 },
+            has_old_monitor: false,
             template: None,
             rng,
         }

@@ -24,12 +24,16 @@ use verdict::{Accusation, Cause, Evidence, Limits, Verdict};
 
 /// A report that is not repeated for so long has ended, or its OSD has.
 const FORGET_AFTER: Duration = Duration::from_secs(15);
+/// An OSD repeats a report every five seconds. After a longer pause, the fault may have been the monitor's.
+const PAUSE_MAX: Duration = Duration::from_secs(9);
 /// With more reporters than this, not each report is followed by a review.
 const PROMPT_REPORTERS_MAX: usize = 64;
 const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
 
 struct Report {
     at: Utime,
+    /// Since then the reporter has been heard without a pause.
+    heard_since: Utime,
     /// The reporter's map.
     epoch: Epoch,
     peers: Vec<SilentPeer>,
@@ -40,8 +44,6 @@ pub(crate) struct Silences {
     /// The last report of each OSD.
     reports: BTreeMap<OsdId, Report>,
     reviewed_at: Utime,
-    /// The first review. No report from before then is known.
-    listens_since: Option<Utime>,
     /// After a fault of the whole network, TCP resumes one connection after the other until then.
     calm_at: Utime,
     /// Until then a verdict is known to wait, since the PGs cannot spare its OSDs.
@@ -64,7 +66,11 @@ impl Silences {
         peers.dedup_by_key(|peer| (peer.osd, peer.net));
 
         let accuses = !peers.is_empty();
-        self.reports.insert(from, Report { at: v.now, epoch: m.epoch, peers });
+        let heard_since = match self.reports.get(&from) {
+            Some(last) if v.now.since(last.at) <= PAUSE_MAX => last.heard_since,
+            _ => v.now,
+        };
+        self.reports.insert(from, Report { at: v.now, heard_since, epoch: m.epoch, peers });
 
         let is_due =
             self.reports.len() <= PROMPT_REPORTERS_MAX || v.now.since(self.reviewed_at) >= REVIEW_INTERVAL;
@@ -76,12 +82,11 @@ impl Silences {
     /// Marks down whom the reports suffice against.
     pub fn review(&mut self, v: &View, pending: &mut Pending<'_>) {
         self.reviewed_at = v.now;
-        self.listens_since.get_or_insert(v.now);
         self.reports.retain(|_, report| v.now.since(report.at) < FORGET_AFTER);
         self.flaps.expire(v.now, &FlapLimits::of(v));
 
         let limits = Limits::of(v);
-        self.mark_down_last_host(v, pending, &limits);
+        self.mark_down_mute_osds(v, pending, &limits);
         if limits.host_grace.is_zero() {
             return;
         }
@@ -154,15 +159,26 @@ impl Silences {
         })
     }
 
-    /// Nobody that is up watches the last host. If it dies, those that wait to reach it would wait for good.
-    fn mark_down_last_host(&self, v: &View, pending: &mut Pending<'_>, limits: &Limits) {
+    /// Dead OSDs stay up while too few living ones are up to report them, and those that wait to reach them
+    /// would wait for good. So the word of one that waits suffices against an OSD that is mute here, too.
+    fn mark_down_mute_osds(&self, v: &View, pending: &mut Pending<'_>, limits: &Limits) {
         let map = &v.osd.map;
-        let has_listened = self.listens_since.is_some_and(|since| v.now.since(since) >= FORGET_AFTER);
-        let is_mute = |osd: OsdId| has_listened && !self.reports.contains_key(&osd);
-        let of_waiting = self.accusations(map, |osd, _| !map.is_up(osd));
-        let dead: Vec<Accusation> =
-            of_waiting.filter(|a| a.peer.silent_for >= limits.grace && is_mute(a.peer.osd)).collect();
-        if dead.is_empty() || map.up_osds_by_host().len() > 1 || has_stock_osds(v) {
+
+        // The monitor was there to hear the accused if it has heard the witness all the time.
+        let is_witness = |osd: OsdId, report: &Report| {
+            let is_steady =
+                v.now.since(report.at) <= PAUSE_MAX && report.at.since(report.heard_since) >= FORGET_AFTER;
+            !map.is_up(osd) && is_steady
+        };
+        let is_dead =
+            |a: &Accusation| a.peer.silent_for >= limits.grace && !self.reports.contains_key(&a.peer.osd);
+        let dead: Vec<Accusation> = self.accusations(map, is_witness).filter(is_dead).collect();
+        if dead.is_empty() || has_stock_osds(v) {
+            return;
+        }
+
+        // Below level 6, only the OSDs of the last host that is up are sure to show that they live.
+        if v.mon.level < levels::StorageLevel::V6 && map.up_osds_by_host().len() > 1 {
             return;
         }
 
