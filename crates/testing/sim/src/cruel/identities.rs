@@ -15,8 +15,9 @@ use store_core::Store;
 use store_core::simdev::SimDevice;
 use types::{Epoch, Fsid};
 
-/// A clone must have ended after so long.
+/// A clone must have ended after so long, and before so many maps were made.
 const CLONE_LIFE: u64 = 30 * SEC;
+const CLONE_MAPS_MAX: u32 = 200;
 
 impl World {
     /// The disk as it would be if its power failed now.
@@ -97,8 +98,12 @@ impl World {
         let first = self.osdmap().epoch;
         self.work.paused = false;
         self.start_osd(node);
-        if !self.run_until(self.now + CLONE_LIFE, |w| w.osds[node].run.is_none()) {
-            let maps = self.osdmap().epoch.0 - first.0;
+        let maps_made = |w: &World| w.osdmap().epoch.0 - first.0;
+        self.run_until(self.now + CLONE_LIFE, |w| {
+            w.osds[node].run.is_none() || maps_made(w) > CLONE_MAPS_MAX
+        });
+        if self.osds[node].run.is_some() {
+            let maps = maps_made(self);
             self.fail(format!("two processes of osd.{osd} keep running, and {maps} maps were made"));
         }
 
