@@ -144,6 +144,8 @@ pub struct OsdCore {
     pub(crate) told_silence: ToldSilence,
     pub(crate) stalls: crate::stall_backoff::Stalls,
     pub(crate) meter: crate::latency_meter::LatencyMeter,
+    /// The reads by which an OSD that limps measures its device.
+    pub(crate) probe_fetch: Fetch,
     pub(crate) leases: Leases,
     pub(crate) lease_work: LeaseWork,
     pub(crate) space: pg::SpaceReservations,
@@ -332,6 +334,7 @@ impl OsdCore {
             stalls: Default::default(),
             fair_queue: FairQueue::new(cfg.fairness),
             meter: Default::default(),
+            probe_fetch: Fetch::uncached(CollId::Meta),
             cfg,
             process_options: BTreeMap::new(),
             sb,

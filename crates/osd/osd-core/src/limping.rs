@@ -6,9 +6,15 @@
 use crate::core::{OsdCore, Phase, TokenOwner};
 use crate::event::LogLevel;
 use crate::latency_meter::{ThreadTimes, Totals};
+use crate::superblock::full_map_oid;
 use levels::StorageLevel;
 use messages::limping::{LatencySample, MOsdLatency, MOsdLimping};
-use objstore::{ObjectStore, Transaction};
+use objstore::{CollId, Fetch, ObjectStore, Transaction, attempt};
+use types::Epoch;
+
+/// The reads of an OSD that limps in each span, and their length.
+const PROBE_READS: usize = 4;
+const PROBE_BYTES: u64 = 4096;
 
 impl OsdCore {
     pub(crate) fn on_thread_times(&mut self, times: ThreadTimes, store: &dyn ObjectStore) {
@@ -34,6 +40,7 @@ impl OsdCore {
         }
         if sample.is_some() && self.meter.is_suspect(self.mono) {
             self.probe_journal(store);
+            self.probe_reads(store);
         }
     }
 
@@ -81,5 +88,20 @@ impl OsdCore {
         let mut txn = Transaction::new();
         self.sb.save(&mut txn);
         self.queue(store, txn, TokenOwner::Nobody);
+    }
+
+    /// It gets no reads either, so it reads some of its maps past all caches. Only the device's time counts.
+    fn probe_reads(&mut self, store: &dyn ObjectStore) {
+        if self.probe_fetch.is_pending() {
+            return;
+        }
+
+        self.probe_fetch = Fetch::uncached(CollId::Meta);
+        let stored_maps = u64::from(self.sb.newest_map.0 - self.sb.oldest_map.0) + 1;
+        for _ in 0..PROBE_READS {
+            let epoch = Epoch(self.sb.oldest_map.0 + ((self.random)() % stored_maps) as u32);
+            let read = || store.read(CollId::Meta, &full_map_oid(epoch), 0, PROBE_BYTES).is_ok();
+            attempt(store, &mut self.probe_fetch, read);
+        }
     }
 }

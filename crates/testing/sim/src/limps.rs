@@ -126,11 +126,7 @@ impl World {
 
         self.go_on_limping(osd, limp, twist, may_go, timers);
 
-        // An OSD that is no primary reads too little to show that its reads are quick again.
         self.trace.line(self.now, || "HEAL the limp".to_owned());
-        if limp == Limp::Reads {
-            self.command(format!(r#"{{"prefix":"osd in","ids":["{osd}"]}}"#));
-        }
 
         let values = |map: &OsdMap| (map.weight_of(id(osd)), map.primary_affinity(id(osd)));
         let is_back = |w: &mut World| values(w.monitors_map()) == values(&before);
@@ -168,9 +164,7 @@ impl World {
                 || (must_be_out && acts_somewhere(map, osd))
         };
 
-        // Others lead its PGs, so its reads may all be quick ones from memory.
-        let lasts = if limp == Limp::Reads { timers.probation / 2 } else { timers.probation + timers.grace };
-        if self.limp_until(osd..osd + 1, limp, lasts, is_amiss) {
+        if self.limp_until(osd..osd + 1, limp, timers.probation + timers.grace, is_amiss) {
             self.fail(format!(
                 "{twist:?}: osd.{osd} still limps, and is not left as it was\n{}",
                 self.describe()
