@@ -32,6 +32,7 @@ mod limping;
 mod loads;
 mod log_queue;
 mod map_check;
+pub mod map_repair;
 mod maps;
 pub mod mapstore;
 mod pacing;

@@ -253,7 +253,7 @@ fn decode_full(epoch: Epoch, bytes: &Bytes) -> Result<OsdMap, MapError> {
     Ok(map)
 }
 
-fn store_map(txn: &mut Transaction, epoch: Epoch, full: &Bytes, inc: Option<&Bytes>) {
+pub(crate) fn store_map(txn: &mut Transaction, epoch: Epoch, full: &Bytes, inc: Option<&Bytes>) {
     let mut put = |oid: types::HObject, data: Bytes| {
         txn.push(TxnOp::Truncate { coll: CollId::Meta, oid: oid.clone(), size: 0 });
         txn.push(TxnOp::Write { coll: CollId::Meta, oid, off: 0, data });

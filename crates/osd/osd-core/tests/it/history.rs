@@ -7,6 +7,7 @@ use messages::MOsdMap;
 use objstore::{CollId, CommitToken, ObjectStore, Transaction, TxnOp};
 use osd_core::Superblock;
 use osd_core::history::{History, HistoryError, Source};
+use osd_core::map_repair::{ReplaceError, damaged_maps, drop_through, recompute, replace};
 use osd_core::mapstore::MapStore;
 use osd_core::superblock::{full_map_oid, inc_map_oid};
 use osd_ops::testing::MemStore;
@@ -221,4 +222,42 @@ fn any_bytes_in_place_of_a_map_are_passed_over_or_refused_and_never_more() {
     }
 
     assert_eq!(ends.keys().collect::<Vec<_>>(), [&false], "the checksum finds each of them");
+}
+
+#[test]
+fn a_damaged_map_is_computed_anew_or_dropped_or_replaced() {
+    let c = Cluster::new(30, 7);
+    let mut a = Osd::new(0);
+    a.take(&c, 1, 30);
+    for epoch in [10, 20, 30].map(Epoch) {
+        a.spoil(full_map_oid(epoch));
+    }
+    a.spoil(inc_map_oid(Epoch(10)));
+    a.lose(inc_map_oid(Epoch(30)));
+    assert_eq!(damaged_maps(&a.store, &a.sb), [10, 20, 30].map(Epoch));
+
+    a.change(recompute(&a.store, Epoch(20)).unwrap().ops);
+    assert!(recompute(&a.store, Epoch(10)).is_none());
+    let dropped = drop_through(&a.store, &mut a.sb, Epoch(10)).unwrap().unwrap();
+    a.change(dropped.ops);
+    assert_eq!(Superblock::load(&a.store).unwrap().oldest_map, Epoch(11));
+
+    assert!(recompute(&a.store, Epoch(30)).is_none());
+    assert!(drop_through(&a.store, &mut a.sb, Epoch(30)).unwrap().is_none());
+    a.change(replace(&a.store, &a.sb, &c.map(30).to_bytes(STORED), false).unwrap().1.ops);
+    assert!(damaged_maps(&a.store, &a.sb).is_empty());
+}
+
+#[test]
+fn a_sound_map_is_replaced_only_by_force_and_never_by_that_of_another_cluster() {
+    let mut a = Osd::new(0);
+    a.take(&Cluster::new(30, 7), 1, 30);
+    let other = Cluster::new(31, 8);
+    let foreign = OsdMap { fsid: fsid(9), ..other.map(30).clone() };
+    let result = |map: &OsdMap, force| replace(&a.store, &a.sb, &map.to_bytes(STORED), force);
+
+    assert!(matches!(result(other.map(30), false), Err(ReplaceError::Differs(_))));
+    assert!(result(other.map(30), true).is_ok());
+    assert!(matches!(result(other.map(31), true), Err(ReplaceError::NotKept { .. })));
+    assert!(matches!(result(&foreign, true), Err(ReplaceError::OtherCluster(_))));
 }

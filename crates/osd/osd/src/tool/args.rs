@@ -25,7 +25,10 @@ pub struct Args {
     /// The PG, as 1.2f, or a shard of an erasure coded one, as 1.2fs3
     #[arg(long, value_parser = |text: &str| parse_pgid(text).ok_or("expected POOL.SEED, as 1.2f, or 1.2fs3"))]
     pub(super) pgid: Option<SpgId>,
-    /// File of an export or import; - or none for the standard output or input
+    /// Epoch of get-osdmap; the newest if none is given
+    #[arg(long)]
+    pub(super) epoch: Option<u32>,
+    /// File of an export, an import or an OSDMap; - or none for the standard output or input
     #[arg(long)]
     pub(super) file: Option<PathBuf>,
     /// Form of JSON output
@@ -37,7 +40,7 @@ pub struct Args {
     /// Find objects in this namespace only
     #[arg(long)]
     pub(super) namespace: Option<String>,
-    /// Remove a PG without an export, or a head that has clones; overwrite an export; cut a journal
+    /// Remove a PG without an export, or a head that has clones; overwrite an export or an OSDMap; cut a journal; give up other copies
     #[arg(long)]
     pub(super) force: bool,
     /// Export what can be read; the other objects are unfound after an import
@@ -80,7 +83,11 @@ pub(super) enum Op {
     Remove,
     /// Declare this copy of a PG whole and the newest: what it lacks is lost
     MarkComplete,
-    /// Check the store's index, space map and journal
+    /// Write a stored OSDMap to --file
+    GetOsdmap,
+    /// Replace a stored OSDMap with that of --file
+    SetOsdmap,
+    /// Check the store's index, space map, journal and OSDMaps
     Fsck,
     /// The same, and read all data
     FsckDeep,

@@ -1,6 +1,7 @@
-//! `--op fsck` and `--op repair`: the store's own records, below the PGs.
+//! `--op fsck` and `--op repair`: the store's own records and the OSDMaps, below the PGs.
 
 use super::args::Args;
+use super::maps;
 use super::writable::WritableOsd;
 use crate::offline::{open_error, store_options};
 use anyhow::ensure;
@@ -29,6 +30,9 @@ fn check(args: &Args, deep: bool) -> anyhow::Result<Vec<Fault>> {
 pub(super) fn fsck(args: &Args, deep: bool) -> anyhow::Result<()> {
     let faults = check(args, deep)?;
     ensure!(faults.is_empty(), "fsck status: remaining {} error(s)", faults.len());
+
+    let damaged = maps::check(args)?;
+    ensure!(damaged.is_empty(), "fsck status: remaining {} error(s)", damaged.len());
     Ok(say::line("fsck success")?)
 }
 
@@ -44,6 +48,11 @@ pub(super) fn repair(args: &Args) -> anyhow::Result<()> {
         WritableOsd::repair(&args.data_path, cuts_journal)?;
         let left = check(args, false)?;
         ensure!(left.is_empty(), "repair status: remaining {} error(s)", left.len());
+    }
+
+    // After a dry run, the store may still be too damaged to be mounted.
+    if faults.is_empty() || !args.dry_run {
+        maps::repair(args)?;
     }
 
     args.done("repair success")

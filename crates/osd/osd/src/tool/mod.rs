@@ -2,18 +2,25 @@
 
 mod args;
 mod fsck;
+mod maps;
 mod objects;
 mod transfer;
 mod writable;
 
 pub use args::Args;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use args::{Op, copies, remove_pg};
+use osd_core::mapstore::MapStore;
+use pg::offline::StoredPg;
 use runtime::say;
+use std::collections::BTreeSet;
+use types::osdmap::OsdMap;
+use types::{OsdId, ShardId};
 
 /// Runs the tool.
 pub fn main(args: Args) -> anyhow::Result<()> {
+    ensure!(args.epoch.is_none() || args.op == Some(Op::GetOsdmap), "--epoch goes only with --op get-osdmap");
     let Some(op) = args.op else {
         let (Some(object), Some(command)) = (&args.object, args.command) else {
             bail!("give --op, or an object and a command (see --help)");
@@ -32,6 +39,8 @@ pub fn main(args: Args) -> anyhow::Result<()> {
         Op::Import => transfer::import(&args),
         Op::Remove => remove(&args),
         Op::MarkComplete => mark_complete(&args),
+        Op::GetOsdmap => maps::get(&args),
+        Op::SetOsdmap => maps::set(&args),
         Op::Fsck => fsck::fsck(&args, false),
         Op::FsckDeep => fsck::fsck(&args, true),
         Op::Repair => fsck::repair(&args),
@@ -57,8 +66,41 @@ fn remove(args: &Args) -> anyhow::Result<()> {
 
 fn mark_complete(args: &Args) -> anyhow::Result<()> {
     let mut osd = args.open_to_write()?;
-    let txn = args.stored_pg(osd.store())?.mark_complete(osd.store(), osd.superblock.newest_map);
+    let pg = args.stored_pg(osd.store())?;
+    let newest = osd.superblock.newest_map;
+
+    // A marked shard changes no other.
+    if !args.force && pg.info.pgid.shard == ShardId::NO_SHARD {
+        let map = MapStore::new(0).get(osd.store(), newest)?.context("the store has no OSDMap")?;
+        let holders = other_holders(&pg, &map, osd.superblock.whoami);
+        let others: Vec<String> = holders.iter().map(|id| format!("osd.{id}")).collect();
+        ensure!(
+            others.is_empty(),
+            "{} may have objects of pg {} that this replica lacks, and the cluster would delete them. \
+             Export those replicas, and then use --force",
+            others.join(", "),
+            pg.info.pgid
+        );
+    }
+
+    let txn = pg.mark_complete(osd.store(), newest);
     osd.queue(txn)?;
     osd.close()?;
     args.done("Marking complete succeeded")
+}
+
+/// The other OSDs on which the PG has been since it was last clean, unless their data has been given up.
+fn other_holders(pg: &StoredPg, map: &OsdMap, own: OsdId) -> BTreeSet<OsdId> {
+    let mut osds = BTreeSet::new();
+    osds.extend(pg.placement.up.iter().chain(&pg.placement.acting).copied());
+    for interval in &pg.past {
+        osds.extend(interval.up.iter().chain(&interval.acting).copied());
+    }
+    if let Some(now) = map.pg_to_up_acting_osds(pg.info.pgid.pg) {
+        osds.extend(now.up.iter().chain(&now.acting).copied());
+    }
+
+    let is_lost = |osd: OsdId| map.info(osd).is_some_and(|info| info.lost_at > info.up_from);
+    osds.retain(|osd| *osd != own && map.exists(*osd) && !is_lost(*osd));
+    osds
 }
