@@ -11,6 +11,8 @@ import rados
 from rbd import Image
 from o_lib import get, ok, rbd, refused, run, same, say, until
 
+from harness.trash import end_deferments
+
 tmp = sys.argv[2]
 GIB = 1 << 30
 FEATURES = ["layering", "exclusive-lock", "object-map", "fast-diff", "deep-flatten"]
@@ -123,6 +125,8 @@ request = get("volume transfer request create typed")
 ok(f"volume transfer request accept --auth-key {request['auth_key']} {request['id']}")
 
 say("everything goes, whatever was made of what")
+with cluster.open_ioctx("volumes") as pool:
+    end_deferments(pool)
 ok("image delete disk second")
 ok("volume backup delete more")
 until("backup", "more", "gone")

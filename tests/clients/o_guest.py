@@ -10,6 +10,8 @@ import urllib.parse
 
 from o_lib import get, ok, rbd, run, same, say, until
 
+from harness.trash import end_deferments_in
+
 folder, loligo, tmp = sys.argv[1:4]
 with open(f"{folder}/cloud.json") as f:
     settings = json.load(f)
@@ -188,6 +190,7 @@ same((sh(ssh("cat letter")), guest_reads("vdb")), ("not synced", second))
 until("server", one, "ACTIVE")
 
 say("everything goes")
+end_deferments_in(os.environ["CEPH_CONF"], "volumes")
 ok(f"floating ip delete {address}")
 for kind, name in [("server", one), ("volume backup", "more"), ("volume backup", "full"), ("volume snapshot", snapshot)]:
     ok(f"{kind} delete {name}")

@@ -14,6 +14,8 @@ import rados
 import rbd as librbd
 from o_lib import get, ok, rbd, refused, same, say, until
 
+from harness.trash import end_deferments_in
+
 folder, loligo, tmp = sys.argv[1:4]
 
 
@@ -63,6 +65,7 @@ becomes("server resize --flavor large web", "VERIFY_RESIZE")
 same(rbd("info", f"vms/{made['id']}_disk")["size"], 2 << 30)
 becomes("server resize revert web", "ACTIVE")
 same(rbd("info", f"vms/{made['id']}_disk")["size"], 1 << 30)
+end_deferments_in(os.environ["CEPH_CONF"], "vms")
 becomes("server resize --flavor large web", "VERIFY_RESIZE")
 becomes("server resize confirm web", "ACTIVE")
 refused("server unpause web", "409|Cannot 'unpause'")

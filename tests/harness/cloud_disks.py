@@ -89,6 +89,6 @@ class Image:
             return image.read(offset, length)
 
     def snapshots(self) -> dict[str, int]:
-        """The id of each name."""
+        """The id of each name. A snapshot that was removed, and stays for its clones, has none."""
         with self.open(read_only=True) as image:
-            return {found["name"]: found["id"] for found in image.list_snaps()}
+            return {found["name"]: found["id"] for found in image.list_snaps() if "trash" not in found}

@@ -12,6 +12,7 @@ from o_http import IMAGES, same, wait
 from o_lib import cloud, get, ok, refused, say, until
 from storage import LOLIGO, Cluster, has, run
 
+from harness.trash import end_deferments_in
 from harness.volumes import Volumes
 
 # All commands of this process share the client that the first one makes.
@@ -166,6 +167,8 @@ run(LOLIGO, "up", f"--dir={D}")
 ok(f"compute service set --up {failing} nova-compute")
 
 say("all is deleted, and the backends go")
+for cluster, pool in PLACES.values():
+    end_deferments_in(cluster.conf, pool)
 ok("server delete --wait one")
 for volume in cloud.all("volume"):
     if volume["status"] != "deleting":

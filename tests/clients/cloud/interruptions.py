@@ -17,6 +17,7 @@ from storage import LOLIGO, has, run
 
 from harness.lockstep import Lockstep, pid_of
 from harness.process import kill
+from harness.trash import deferred
 from harness.volumes import Volumes, cloud_past_its_timeouts, decrypt, full_pool
 
 FOLDER = Path(sys.argv[1])
@@ -68,7 +69,7 @@ class Disk:
 
     def snapshots(self):
         with rbd.Image(self.pool, self.name, read_only=True) as image:
-            return [snapshot["name"] for snapshot in image.list_snaps()]
+            return [snapshot["name"] for snapshot in image.list_snaps() if "trash" not in snapshot]
 
     def opens(self):
         """The id of the image that the name opens."""
@@ -133,7 +134,13 @@ class Disk:
         rbd.RBD().rename(self.pool, "hidden", self.name)
 
     def await_no_leftovers(self):
-        wait(f"what is left of {self.name}", lambda: (list(self.listed()), self.trashed()), ([self.name], []))
+        """Only its former content may stay, which the trash keeps for a week."""
+
+        def left():
+            former = {entry["id"] for entry in deferred(self.pool, self.name)}
+            return list(self.listed()), set(self.trashed()) - former
+
+        wait(f"what is left of {self.name}", left, ([self.name], set()))
 
 
 def act(path, action, **arguments):
@@ -650,13 +657,15 @@ def revert_of_a_resize():
         with steps.turn():
             same(act(path, "os-start"), 409)
         kill(steps.client)
-    [snapshot] = disk.snapshots()
-    assert disk.has(NEW, snapshot)
+    assert disk.has(NEW, "nova-resize")
 
     start_cloud()
     cloud.until("server", server, "ACTIVE")
     assert disk.has(NEW)
     same(disk.snapshots(), [])
+    [former] = deferred(disk.pool, disk.name)
+    with rbd.Image(disk.pool, image_id=former["id"], read_only=True) as image:
+        assert image.read(0, len(OLD)) == OLD
     cloud.ok("DELETE", path)
 
 

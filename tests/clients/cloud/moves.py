@@ -6,6 +6,7 @@ import subprocess
 
 import rbd
 from moving import (
+    MANAGED,
     POOLS,
     VOLUMES,
     await_end,
@@ -22,6 +23,8 @@ from moving import (
 )
 from o_http import same, wait
 from o_lib import cloud, ok, refused, say, until
+
+from harness.trash import end_deferments
 
 MIB = 1 << 20
 ROOT = f"/volume/v3/{cloud.project}"
@@ -80,6 +83,7 @@ restored = create("restored", "fast")
 cloud.ok("POST", f"{cloud.paths['backup']}/{backup}/restore", {"restore": {"volume_id": restored}})
 until("volume", restored, "available")
 check_data(restored)
+end_deferments(POOLS["fast"])
 ok(f"volume delete {restored}")
 until("volume", restored, "gone")
 
@@ -142,7 +146,8 @@ same(cloud.ask("POST", f"{ROOT}/os-volume-manage", manage)[0], 413)
 cloud.ok("PUT", f"{ROOT}/os-quota-sets/{cloud.project}", {"quota_set": {"volumes_stock": -1}})
 cloud.ok("POST", f"{ROOT}/os-volume-manage", manage)
 old = until("volume", "old", "available")["id"]
-same((place(old), listed("snapshot")), (("stock", f"volume-{old}"), {"then": None}))
+MANAGED[old] = "old disk"
+same((listed("volume")["old disk"], listed("snapshot")), ("already managed", {"then": None}))
 cinder("snapshot-manage --name then old then")
 snapshot = until("snapshot", "then", "available")["id"]
 same((listed("snapshot"), used("snapshots_stock")), ({f"snapshot-{snapshot}": "already managed"}, [1]))
@@ -158,14 +163,19 @@ for volume in [one, old]:
     with image(volume) as disk:
         same((disk.size(), disk.read(0, 6 * MIB) == SMALL.ljust(6 * MIB, b"\0")), (1 << 30, True))
 
+for pool in POOLS.values():
+    end_deferments(pool)
+ok(f"volume delete {create('sweep', 'ceph')}")
+until("volume", "sweep", "gone")
+
 say("unmanaged, both stay in Ceph")
 cinder("unmanage old", "snapshots")
 cinder(f"snapshot-unmanage {snapshot}")
 cinder("unmanage old")
 until("volume", old, "gone")
-same((listed("volume")[f"volume-{old}"], listed("snapshot")), (None, {f"snapshot-{snapshot}": None}))
+same((listed("volume")["old disk"], listed("snapshot")), (None, {f"snapshot-{snapshot}": None}))
 same(used("volumes_stock", "snapshots"), [1, 0])
-check_one_image_each(("stock", f"volume-{old}"))
+check_one_image_each(("stock", "old disk"))
 
 say("the steward's backups have what is in another cluster, and keep no volume from moving")
 ok(f"volume set --bootable {two}")

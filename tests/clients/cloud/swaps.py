@@ -9,6 +9,8 @@ import rados
 import rbd
 from o_http import IMAGES, Cloud, same, wait
 
+from harness.trash import end_deferments
+
 MIB, GIB = 1 << 20, 1 << 30
 HALT = b"\xfa\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa"
 # Where the volumes have data: the first byte of a MiB stands for all of it.
@@ -108,6 +110,7 @@ first = snapshot(old)
 write(old, 9, 0, 9, 9)
 action(old, {"revert": {"snapshot_id": first}})
 cloud.until("volume", old, "available")
+end_deferments(POOLS["ceph"])
 action(old, {"os-extend": {"new_size": 2}})
 cloud.until("volume", old, "available")
 write(old, 2, 0)

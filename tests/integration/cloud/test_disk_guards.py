@@ -5,33 +5,42 @@ Stock librbd plays Proxmox, the operator and the guests.
 
 import random
 import struct
+import threading
 import uuid
 from contextlib import closing, contextmanager, suppress
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 import rados
 import rbd
 
-from harness.cloud import IMAGES
+from harness.cloud import IMAGES, Json
 from harness.cloud_disks import Image, Site
 from harness.cluster import loligo
+from harness.dashboard import Client
 from harness.process import kill
+from harness.trash import deferred, end_deferments
 from harness.volumes import cloud_past_its_timeouts, full_pool
 from harness.wait import wait_for, wait_until
 
+SERVERS = "/compute/v2.1/servers"
 GIB = 1 << 30
 OBJECT_BYTES = 4 << 20
 # More objects than the cloud has in flight.
 OFFSETS = [n * OBJECT_BYTES for n in range(12)]
 
 
+def words_in(image: rbd.Image) -> set[str]:
+    return {image.read(offset, 16).rstrip(b"\0").decode() for offset in OFFSETS}
+
+
 class Disk(Image):
     def __init__(self, site, name=None, pool="volumes"):
         super().__init__(site, pool, name or f"vm-{random.randrange(10**9)}-disk-0")
 
-    def create(self, word, **layout):
-        rbd.RBD().create(self.pool, self.name, GIB, **layout)
+    def create(self, word, size=GIB, **layout):
+        rbd.RBD().create(self.pool, self.name, size, **layout)
         return self.write(word)
 
     def write(self, word):
@@ -43,7 +52,19 @@ class Disk(Image):
     def expect(self, word):
         assert self.exists(), f"{self.name} is gone"
         with self.open(read_only=True) as image:
-            assert {image.read(offset, 16).rstrip(b"\0").decode() for offset in OFFSETS} == {word}
+            assert words_in(image) == {word}
+
+    def former_words(self) -> list[str]:
+        """What each of its former states has. The trash must keep them for a week."""
+        words = []
+        for entry in deferred(self.pool, f"{self.name}.deleted"):
+            assert entry["deferment_end_time"] - entry["deletion_time"] == timedelta(days=7)
+            with rbd.Image(self.pool, image_id=entry["id"], read_only=True) as image:
+                words.extend(words_in(image))
+        return sorted(words)
+
+    def is_trashed(self) -> bool:
+        return any(entry["name"] == f"{self.name}.deleted" for entry in rbd.RBD().trash_list(self.pool))
 
     def give_name_away(self):
         rbd.RBD().rename(self.pool, self.name, f"former-{self.name}")
@@ -127,6 +148,29 @@ class SharedPools(Site):
         volume = {"host": pool["name"], "ref": {"source-name": disk.name}}
         return self.post(f"{self.volumes.root}/manageable_volumes", {"volume": volume})["volume"]["id"]
 
+    def new_flavor(self, **fields: int) -> str:
+        name = str(uuid.uuid4())
+        flavor = {"id": name, "name": name, "ram": 64, "vcpus": 1, "disk": 1, **fields}
+        self.cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": flavor})
+        return name
+
+    def new_server(self, *volumes: str) -> str:
+        """It starts from the first of these volumes. Without any it has a local disk."""
+        server = {"name": "server", "flavorRef": self.new_flavor(), "networks": "none"}
+        if volumes:
+            mappings = [{"uuid": volume, "source_type": "volume", "destination_type": "volume"} for volume in volumes]
+            mappings[0]["boot_index"] = 0
+            server["block_device_mapping_v2"] = mappings
+            self.act(volumes[0], "os-set_bootable", bootable=True)
+        else:
+            server["imageRef"] = self.volumes.upload("image", b"image")
+        made = self.post(SERVERS, {"server": server}, "compute 2.87")["server"]["id"]
+        return self.cloud.until("server", made, "ACTIVE")["id"]
+
+    def act_on_server(self, server: str, action: str, status: str, **arguments: str) -> Json:
+        self.post(f"{SERVERS}/{server}/action", {action: arguments or None}, "compute 2.87")
+        return self.cloud.until("server", server, status)
+
     def begin_backup(self, volume):
         return self.post(self.cloud.paths["backup"], {"backup": {"volume_id": volume}})["backup"]["id"]
 
@@ -181,6 +225,137 @@ def test_a_volumes_name_goes_to_another_image(site):
     disk.expect("stranger")
 
 
+def test_a_deletion_spares_the_snapshots_of_others(site: SharedPools) -> None:
+    volume, disk = site.new_volume("kept")
+    site.volumes.copy("snapshot", volume)
+    unmanaged = site.volumes.copy("snapshot", volume)
+    site.post(f"{site.cloud.paths['snapshot']}/{unmanaged}/action", {"os-unmanage": {}})
+    with disk.open() as image:
+        image.create_snap("snap")
+        image_id = image.id()
+
+    def snapshots() -> set[str]:
+        with rbd.Image(disk.pool, image_id=image_id, read_only=True) as image:
+            return {snapshot["name"] for snapshot in image.list_snaps()}
+
+    site.delete(volume)
+    # The second sweep begins after the first has ended.
+    site.await_sweep()
+    site.await_sweep()
+    assert disk.is_trashed()
+    assert snapshots() == {"snap", f"snapshot-{unmanaged}"}
+
+    with rbd.Image(disk.pool, image_id=image_id) as image:
+        image.unprotect_snap(f"snapshot-{unmanaged}")
+        for name in snapshots():
+            image.remove_snap(name)
+    site.await_sweep()
+    wait_for("whether the trash has the image", disk.is_trashed, False)
+
+
+def test_a_reverted_resize_rolls_back_only_the_disks_that_must_shrink(site: SharedPools) -> None:
+    server = site.new_server()
+    root = Disk(site, f"{server}_disk", "vms").write("first")
+
+    site.act_on_server(server, "resize", "VERIFY_RESIZE", flavorRef=site.new_flavor(ram=128))
+    root.write("second")
+    site.act_on_server(server, "revertResize", "ACTIVE")
+    root.expect("second")
+
+    larger = site.new_flavor(disk=2, **{"OS-FLV-EXT-DATA:ephemeral": 1})
+    site.act_on_server(server, "resize", "VERIFY_RESIZE", flavorRef=larger)
+    root.write("third")
+    added = Disk(site, f"{server}_disk.local", "vms").write("third")
+    site.act_on_server(server, "revertResize", "ACTIVE")
+    root.expect("second")
+    assert (root.size(), root.snapshots(), added.exists()) == (GIB, {}, False)
+    assert (root.former_words(), added.former_words()) == (["third"], ["third"])
+
+
+def test_what_a_volume_loses_to_an_overwrite_waits_in_the_trash(site: SharedPools) -> None:
+    volume, disk = site.new_volume("saved")
+    snapshot = site.volumes.copy("snapshot", volume)
+    backup = site.volumes.copy("backup", volume)
+
+    disk.write("before revert")
+    site.act(volume, "revert", snapshot_id=snapshot)
+    site.cloud.until("volume", volume, "available")
+    disk.write("before restore")
+    site.restore(backup, volume_id=volume)
+    disk.write("before reimage")
+    site.act(volume, "os-reimage", image_id=site.volumes.upload("image", b"image"))
+    site.cloud.until("volume", volume, "available")
+
+    site.delete(volume)
+    site.await_sweep()
+    assert disk.former_words() == ["before reimage", "before restore", "before revert"]
+
+    end_deferments(disk.pool)
+    site.await_sweep()
+    wait_for("whether the trash has any of its images", disk.is_trashed, False)
+
+
+def test_a_managed_image_keeps_its_name_and_the_tag_of_another_cloud(site: SharedPools) -> None:
+    disk = Disk(site).create("mirrored")
+    with disk.open() as image:
+        image.metadata_set("loligo.volume_id", "of the first site")
+
+    volume = site.begin_managing(disk)
+    site.cloud.until("volume", volume, "available")
+    disk.expect("mirrored")
+    with disk.open(read_only=True) as image:
+        assert image.metadata_get("loligo.volume_id") == "of the first site"
+
+    site.delete(volume)
+    assert not disk.exists()
+
+
+def test_a_server_starts_only_on_its_own_disks(site: SharedPools) -> None:
+    disk = Disk(site).create("own")
+    server = site.new_server(site.imported(disk))
+    site.act_on_server(server, "os-stop", "SHUTOFF")
+
+    def fault_of_start() -> str:
+        site.post(f"{SERVERS}/{server}/action", {"os-start": None}, "compute 2.87")
+        wait_for("the server's task", lambda: site.cloud.find("server", server)["OS-EXT-STS:task_state"], None)
+        fault = site.cloud.find("server", server).get("fault", {}).get("message", "")
+        site.post(f"{SERVERS}/{server}/action", {"os-stop": None}, "compute 2.87")
+        wait_for("the server's status", lambda: site.cloud.find("server", server)["status"], "SHUTOFF")
+        return fault
+
+    disk.give_name_away()
+    assert "another image has taken the name" in fault_of_start()
+    rbd.RBD().remove(disk.pool, disk.name)
+    assert f"image {disk.name} is not there" in fault_of_start()
+    rbd.RBD().rename(disk.pool, f"former-{disk.name}", disk.name)
+    site.act_on_server(server, "os-start", "ACTIVE")
+
+
+def test_an_image_of_volumes_keeps_its_snapshots_until_it_is_deleted(site: SharedPools) -> None:
+    volumes, disks = zip(*(site.new_volume("saved") for _ in range(2)), strict=True)
+    server = site.new_server(*volumes)
+    image = site.post(f"{SERVERS}/{server}/action", {"createImage": {"name": server}}, "compute 2.87")["image_id"]
+    site.cloud.until("image", image, "active")
+
+    update = {"volumeAttachment": {"volumeId": volumes[0], "delete_on_termination": True}}
+    attachment = f"{SERVERS}/{server}/os-volume_attachments/{volumes[0]}"
+    site.cloud.ok("PUT", attachment, update, {"openstack-api-version": "compute 2.87"})
+    browser = Client(site.cloud.address, site.cloud.openrc["OS_USERNAME"], site.cloud.openrc["OS_PASSWORD"])
+
+    def deletion_page() -> str:
+        return browser.ask(f"/dashboard/servers/delete?id={server}")[1]
+
+    assert "stays, because it has snapshots" in deletion_page()
+    for disk in disks:
+        [snapshot] = disk.snapshots()
+        status, answer = site.cloud.ask("DELETE", f"{site.cloud.paths['snapshot']}/{snapshot.removeprefix('snapshot-')}")
+        assert (status, image in str(answer)) == (400, True)
+
+    site.cloud.ok("DELETE", f"{IMAGES}/{image}")
+    wait_for("the snapshots", lambda: [disk.snapshots() for disk in disks], [{}, {}])
+    assert "Its volume volume is deleted." in deletion_page()
+
+
 @pytest.mark.long
 def test_a_name_returns_before_its_deletion_is_recorded(site):
     disk = Disk(site).create("old")
@@ -215,15 +390,15 @@ def test_an_imported_volume_keeps_its_identity_and_its_neighbours(site):
 
 @pytest.mark.long
 def test_a_name_goes_to_another_image_while_it_is_managed(site):
-    disk = Disk(site).create("old")
-    with full_pool(site.cluster.dir, "volumes"):
-        volume = site.begin_managing(disk)
-        site.volumes.await_message(volume, "quota")
-        site.cluster.kill("cloud")
-    disk.give_name_away()
-    site.cluster.up()
+    # The job takes many steps to grow it to a GiB.
+    disk = Disk(site).create("old", size=GIB // 16)
+    accepted = []
+    request = threading.Thread(target=lambda: accepted.append(site.begin_managing(disk)))
+    with site.killed_when(request.start, "the request is accepted", lambda: accepted):
+        disk.give_name_away()
 
-    wait_until("the end of the volume's task", lambda: site.cloud.find("volume", volume)["status"] != "creating")
+    site.volumes.await_message(accepted[0], "another image has taken the name")
+    site.delete(accepted[0])
     disk.expect("stranger")
 
 
@@ -408,13 +583,14 @@ def test_snapshots_without_object_maps_give_their_bytes(site):
 
 @pytest.mark.long
 def test_a_striped_image_is_cloned_and_saved(site):
-    volume = site.begin_managing(Disk(site).create("striped", order=23, stripe_unit=65536, stripe_count=3))
+    disk = Disk(site).create("striped", order=23, stripe_unit=65536, stripe_count=3)
+    volume = site.begin_managing(disk)
     site.cloud.until("volume", volume, "available")
     clone = site.volumes.create("clone", source_volid=volume, size=2)
     Disk(site, f"volume-{clone}").expect("striped")
 
     site.volumes.copy("backup", volume)
-    Disk(site, f"volume-{volume}").write("changed")
+    disk.write("changed")
     site.restore(site.volumes.copy("backup", volume, incremental=True)).expect("changed")
 
 

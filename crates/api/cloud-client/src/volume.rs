@@ -87,6 +87,13 @@ impl Api {
         self.create(json!({"name": name, "volume_id": volume.as_str(), "force": true}))
     }
 
+    /// Deletes a snapshot even if an image or a server's snapshot consists of it. It is for administrators.
+    pub fn force_delete_snapshot(&self, id: &IdOf<Snapshot>) -> Call<'_, ()> {
+        self.prepare(Method::Post, &path_of(id, "/action"))
+            .body(json!({"os-force_delete": {}}))
+            .returning_nothing()
+    }
+
     /// Begins a full backup of a volume, also of one that is in use.
     pub fn create_backup(&self, volume: &IdOf<Volume>, name: &str) -> Call<'_, IdOf<Backup>> {
         self.create(json!({"name": name, "volume_id": volume.as_str(), "force": true}))

@@ -137,9 +137,11 @@ pub fn rotate_backups(
 ) {
     let backups = of_servers::backups(state, project, &s.id, backup_type).into_iter().rev();
     let old = backups.skip(usize::try_from(keep).unwrap_or(usize::MAX));
-    for (image, snapshots) in old.map(|i| (i.id.clone(), of_servers::snapshots(i))).collect::<Vec<_>>() {
+    for (image, snapshots) in old.map(|i| (i.id.clone(), i.snapshots())).collect::<Vec<_>>() {
         if of_servers::delete(state, now, &image) {
-            snapshots.for_each(|snapshot| volume::delete_snapshot_of(state, now, &s.project, &snapshot));
+            for snapshot in snapshots {
+                volume::delete_snapshot_of(state, now, &s.project, &snapshot);
+            }
         }
     }
 }

@@ -38,7 +38,7 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<DiskSource, Fault>
     };
 
     if content.size == 0
-        && let Some(snapshot) = crate::of_servers::snapshots(image).next()
+        && let Some(snapshot) = image.snapshots().first()
     {
         let message =
             format!("Image {id} holds no disk. It stands for volume snapshots, first of all {snapshot}.");

@@ -2,7 +2,7 @@
 
 use crate::limits::{self, Resource};
 use crate::visibility::{find, is_owner, membership, view};
-use crate::{filters, imports, patch, policy as rule};
+use crate::{filters, imports, of_servers, patch, policy as rule};
 use cloud_api::image::versions::{ImageVersion, ImageVersions};
 use cloud_api::image::{self as api, Images};
 use cloud_api::object::Object;
@@ -154,6 +154,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
 
     (image.status, image.since) = (Status::Deleted, ctx.now.into());
     state.image.images.put(image);
+    of_servers::delete_snapshots(state, ctx.now.into(), id);
     Ok(NoContent::EMPTY)
 }
 

@@ -6,34 +6,32 @@ use crate::visibility::find;
 use cloud_state::image::{Image, ImageJob, ImagesBy, Status};
 use cloud_state::volume::CopyStatus;
 use cloud_state::{Ctx, Owned, State, Timestamp};
-use serde_json::{Map, Value};
 
-/// The property that lists the volumes of an image, as JSON.
-pub const MAPPING: &str = "block_device_mapping";
-/// The property that says that [`MAPPING`] has today's form.
-pub const MAPPING_IS_V2: &str = "bdm_v2";
-
-/// One volume in [`MAPPING`], with the fields of Nova's database.
-pub type VolumeMapping = Map<String, Value>;
-
-fn mappings(image: &Image) -> Vec<VolumeMapping> {
-    let text = image.properties.get(MAPPING).filter(|_| image.properties.contains_key(MAPPING_IS_V2));
-    let all = text.and_then(|text| serde_json::from_str::<Vec<VolumeMapping>>(text.as_str()?).ok());
-    let is_volume = |m: &VolumeMapping| {
-        m.get("destination_type").is_some_and(|to| to == "volume")
-            && m.get("no_device").is_none_or(|no| no != true)
-    };
-    all.into_iter().flatten().filter(is_volume).collect()
-}
+pub use cloud_state::image::{MAPPING, MAPPING_IS_V2, VolumeMapping};
 
 /// The volumes that a server gets with an image. None, if the caller cannot use the image.
 pub fn volume_mappings(ctx: &Ctx<'_>, state: &State, id: &str) -> Vec<VolumeMapping> {
-    find(ctx, state, id).ok().filter(|image| image.status == Status::Active).map(mappings).unwrap_or_default()
+    match find(ctx, state, id) {
+        Ok(image) if image.status == Status::Active => image.volume_mappings(),
+        _ => Vec::new(),
+    }
 }
 
-/// The ids of the volume snapshots that an image names.
-pub fn snapshots(image: &Image) -> impl Iterator<Item = String> + use<> {
-    mappings(image).into_iter().filter_map(|m| Some(m.get("snapshot_id")?.as_str()?.to_owned()))
+/// Begins to delete the snapshots that were taken for an image which has been deleted.
+pub(crate) fn delete_snapshots(state: &mut State, now: Timestamp, image: &str) {
+    let Some(image) = state.image.images.get(image) else { return };
+
+    for id in image.snapshots() {
+        let Some(snapshot) = state.volume.snapshots.get(&id) else { continue };
+
+        // The image may name any snapshot. Only its own were made by the request that made the image.
+        let is_own = snapshot.project == image.owner && snapshot.created == image.created;
+        let is_shared = state.image.images.totals(ImagesBy::Snapshot(&snapshot.project, &id)).count > 0;
+        if is_own && !is_shared && snapshot.status != CopyStatus::Deleting {
+            let snapshot = snapshot.for_cloud();
+            state.volume.save(snapshot.into_deleting(now));
+        }
+    }
 }
 
 /// The image becomes active when all its snapshots are available, and goes if one never will be.

@@ -32,6 +32,7 @@ impl JobSpec {
         match self {
             JobSpec::Volume(job) => job.existing_image().into_iter().collect(),
             JobSpec::Image(image::ImageJob::Copy { volume, .. }) => vec![volume],
+            JobSpec::Disks(compute::DiskJob::Verify { images }) => images.iter().collect(),
             // The other stages need the snapshot that this one takes.
             JobSpec::Disks(compute::DiskJob::Snapshot(job)) if job.stage == volume::SnapshotStage::Take => {
                 job.images.iter().map(|(at, _)| at).collect()
@@ -44,7 +45,9 @@ impl JobSpec {
     pub fn clusters(&self) -> BTreeSet<String> {
         let pools: Vec<&CephPool> = match self {
             JobSpec::Disks(
-                compute::DiskJob::Fence(images) | compute::DiskJob::AwaitClosed { images, .. },
+                compute::DiskJob::Fence(images)
+                | compute::DiskJob::AwaitClosed { images, .. }
+                | compute::DiskJob::Verify { images },
             ) => images.iter().map(|at| &at.pool).collect(),
             JobSpec::Disks(compute::DiskJob::Snapshot(job)) => {
                 job.images.iter().map(|(at, _)| &at.pool).collect()

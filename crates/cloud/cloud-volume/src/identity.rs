@@ -1,13 +1,15 @@
 //! Which volume an RBD image belongs to, where its name does not tell.
 //!
-//! An imported volume keeps a name such as `vm-100-disk-0`, which Proxmox gives out again. So its image is
+//! An imported or managed volume keeps a name such as `vm-100-disk-0`, which Proxmox gives out again. So its image is
 //! tagged with the volume's id, and a job touches an image of that name only if it has the tag. Unlike the
 //! image's RBD id, the tag outlasts a restore, a migration and a failover.
 
 use cloud_api::import::Kind;
 use cloud_state::compute::Imported;
 use cloud_state::storage::Location;
-use cloud_state::volume::{Discard, Status, Tables, Volume, VolumeJob, VolumesBy, is_reusable_name};
+use cloud_state::volume::{
+    Discard, SnapshotsBy, Status, Tables, Volume, VolumeJob, VolumesBy, is_reusable_name,
+};
 use cloud_state::{Owned, State};
 
 /// The volumes whose images are yet to be tagged, each with its job.
@@ -49,6 +51,12 @@ pub fn volume_at<'s>(all: &'s Tables, at: &Location) -> Option<&'s Volume> {
         all.locate(&v.id, &v.placement).is_some_and(|own| own.image == at.image && own.pool.is_same(&at.pool))
     };
     all.volumes.by(VolumesBy::Image(&at.image)).chain(by_id).find(is_there)
+}
+
+/// The ids of the snapshots of the volume whose image has this name, if there is such a volume.
+pub fn snapshots_at(all: &Tables, at: &Location) -> Option<Vec<String>> {
+    let volume = volume_at(all, at)?;
+    Some(all.snapshots.by(SnapshotsBy::Volume(&volume.id)).map(|snapshot| snapshot.id.clone()).collect())
 }
 
 /// The pending removal of the image with this name.

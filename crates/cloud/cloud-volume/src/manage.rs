@@ -19,6 +19,7 @@ use cloud_state::rights::Rule;
 use cloud_state::storage::{CephPool, Location};
 use cloud_state::volume::{
     FoundImage, Placement, Snapshot, SnapshotsBy, Task, Volume, VolumesBy, is_internal_snapshot,
+    is_reusable_name,
 };
 use cloud_state::{Ctx, Halt, State, Work, WorkResult};
 use http_core::Fault;
@@ -52,7 +53,7 @@ fn found(ctx: &Ctx<'_>, work: Work) -> Result<Vec<FoundImage>, Halt> {
     }
 }
 
-/// The volumes of a pool, by their images. One that is being managed has two.
+/// The volumes of a pool, by their images. One that an earlier release began to manage has two.
 fn owners<'s>(state: &'s State, pool: &CephPool) -> BTreeMap<String, &'s str> {
     let all = &state.volume;
     let mut owners = BTreeMap::new();
@@ -235,7 +236,8 @@ fn find_image(ctx: &Ctx<'_>, at: &Location) -> Result<FoundImage, Halt> {
     Ok(image.ok_or_else(|| refuse(&at.image, "Specified rbd image does not exist."))?)
 }
 
-/// `POST /v3/{project_id}/manageable_volumes`. The image is renamed to `volume-<id>`, and keeps its size.
+/// `POST /v3/{project_id}/manageable_volumes`. The image keeps its name, since mirroring would carry a new
+/// one to the other site, whose cloud knows the image by the present one.
 pub fn manage_volume(
     ctx: &Ctx<'_>,
     state: &mut State,
@@ -259,7 +261,8 @@ pub fn manage_volume(
         task: Some(Task::Manage(name.to_owned())),
         volume_type_id: volume_type.id.clone(),
         multiattach: volume_type.is_multiattach(),
-        placement: Placement { backend: Some(backend.name.clone()), image: None },
+        placement: Placement { backend: Some(backend.name.clone()), image: Some(name.to_owned()) },
+        is_tagged: is_reusable_name(name),
         ..volumes::new(ctx)?
     };
 

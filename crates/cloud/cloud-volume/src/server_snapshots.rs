@@ -2,6 +2,7 @@
 //! change of compute.
 
 use crate::{find, quotas, snapshots};
+use cloud_state::image::ImagesBy;
 use cloud_state::volume::{CopyStatus, Snapshot};
 use cloud_state::{Ctx, Owned, State, Timestamp};
 use http_core::Fault;
@@ -31,10 +32,13 @@ pub fn end_snapshot(state: &mut State, now: Timestamp, id: &str, failure: Option
 
 /// Begins to delete a snapshot, if it is this project's and its owner could do so now.
 pub fn delete_snapshot_of(state: &mut State, now: Timestamp, project: &str, id: &str) {
+    if state.image.images.totals(ImagesBy::Snapshot(project, id)).count > 0 {
+        return;
+    }
+
     let s = state.volume.snapshots.get(id).filter(|s| s.project == project && s.group_snapshot.is_none());
     let s = s.filter(|s| matches!(s.status, CopyStatus::Available | CopyStatus::Error));
     if let Some(s) = s.map(Owned::for_cloud) {
-        let status = CopyStatus::Deleting;
-        state.volume.save(Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..s });
+        state.volume.save(s.into_deleting(now));
     }
 }

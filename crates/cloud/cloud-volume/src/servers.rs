@@ -219,14 +219,33 @@ pub fn detach(state: &mut State, now: Timestamp, attachment: &str, delete: bool)
     }
 
     end_for_cloud(&mut state.volume, now, attachment);
-    let volume = volume.filter(|_| delete).and_then(|v| state.volume.volumes.get(&v).map(Owned::for_cloud));
-    let volume = volume.filter(|v| v.group.is_none());
-    if let Some(v) =
-        volume.filter(|v| state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_none())
-    {
-        // (One with snapshots stays, like one in a group: its owner wanted to keep it.)
-        let is_going = |s: &Snapshot| s.is_busy && s.status == CopyStatus::Deleting;
-        let cascade = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).all(is_going);
-        let _ = volumes::begin_delete(now, state, v, cascade, true);
+    if delete && let Some(volume) = volume {
+        delete_with_server(state, now, &volume);
+    }
+}
+
+/// Deletes a volume whose server is gone. If its owner has other uses for it, it stays, with a message.
+fn delete_with_server(state: &mut State, now: Timestamp, volume: &str) {
+    let all = &state.volume;
+    let Some(mut v) = all.volumes.get(volume).map(Owned::for_cloud) else { return };
+    let is_going = |s: &Snapshot| s.is_busy && s.status == CopyStatus::Deleting;
+
+    let reason = if v.group.is_some() {
+        "it is in a group"
+    } else if all.attachments.totals(AttachmentsBy::Volume(volume)).count > 0 {
+        "it is also attached elsewhere"
+    } else if !all.snapshots.by(SnapshotsBy::Volume(volume)).all(is_going) {
+        "it has snapshots, which may belong to an image of that server"
+    } else if volumes::begin_delete(now, state, v.duplicate(), true, true).is_err() {
+        "other work was using it"
+    } else {
+        return;
+    };
+
+    // An earlier message may warn of half a revert.
+    if v.why.is_none() {
+        v.why = Some(format!("The volume was not deleted with its server, because {reason}."));
+        v.updated = Some(now);
+        state.volume.save(v);
     }
 }

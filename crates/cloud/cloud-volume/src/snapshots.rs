@@ -2,7 +2,7 @@
 
 use crate::common::{Body, CountedPage, counted_page, listable};
 use crate::quotas::check;
-use crate::{find, move_status, policy as rule, writers};
+use crate::{dependents, find, move_status, policy as rule, writers};
 use cloud_api::volume::actions::SnapshotAction;
 use cloud_api::volume::snapshots::{self as api, NewSnapshot, SnapshotResponse, SnapshotUpdate};
 use cloud_api::{Accepted, Success};
@@ -159,7 +159,7 @@ pub fn update(
     Ok(Success::new(SnapshotResponse { snapshot }))
 }
 
-/// `force`: whatever its status says, and also out of a group snapshot.
+/// `force`: whatever its status says, and also out of a group snapshot, an image or a server's snapshot.
 pub fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) -> Result<(), Fault> {
     if s.status == CopyStatus::Deleting && s.is_busy {
         return Ok(());
@@ -170,10 +170,11 @@ pub fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) 
         let message = "Invalid snapshot: Snapshot status must be available or error or error_deleting and must not be part of a group.";
         return Err(Fault::bad_request(message));
     }
+    if !force {
+        dependents::check_none(state, &s)?;
+    }
 
-    let now = ctx.now.into();
-    let status = CopyStatus::Deleting;
-    state.volume.save(Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..s });
+    state.volume.save(s.into_deleting(ctx.now.into()));
     Ok(())
 }
 
@@ -256,6 +257,7 @@ fn unmanage(state: &mut State, s: Snapshot) -> Result<Accepted, Halt> {
                     be part of a group snapshot or the source of a copy.";
         return Err(Fault::bad_request(message).into());
     }
+    dependents::check_none(state, &s)?;
 
     state.volume.drop_row(s);
     Ok(Accepted::EMPTY)

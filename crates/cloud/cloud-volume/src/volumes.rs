@@ -470,6 +470,11 @@ pub fn begin_delete(
                     volume transfer.";
         return Err(Fault::bad_request(message));
     }
+    if !force {
+        for snapshot in all.snapshots.by(SnapshotsBy::Volume(&v.id)) {
+            crate::dependents::check_none(state, snapshot)?;
+        }
+    }
 
     moves::abandon(state, now, &v.id);
     let all = &mut state.volume;

@@ -4,6 +4,7 @@
 //! a job that fails is retried, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
+use crate::snapshot_sets::SnapshotSets;
 use crate::{backup_metadata, exports, half_written, identity, moves, sharing, unchecked};
 use cloud_state::compute::Imported;
 use cloud_state::feed::Changes;
@@ -106,6 +107,7 @@ fn of_one(state: &State, v: &Volume) -> Option<VolumeJob> {
         }
         Task::Manage(found_as) => VolumeJob::Manage {
             volume,
+            id: v.id.clone(),
             found_as: found_as.clone(),
             found_id: v.found_id.clone(),
             size: v.size,
@@ -115,7 +117,7 @@ fn of_one(state: &State, v: &Volume) -> Option<VolumeJob> {
     })
 }
 
-fn of_snapshot(state: &State, s: &Snapshot) -> Option<VolumeJob> {
+fn of_snapshot(state: &State, sets: &SnapshotSets<'_>, s: &Snapshot) -> Option<VolumeJob> {
     let all = &state.volume;
     let volume = all.location(&s.volume)?;
     let snapshot = s.id.clone();
@@ -126,7 +128,7 @@ fn of_snapshot(state: &State, s: &Snapshot) -> Option<VolumeJob> {
         _ if is_going || !s.is_busy => None,
         // Its server's task takes it, together with those of the other disks.
         _ if all.server_snapshots.totals(ServerSnapshotsBy::Taking(&s.id)).count > 0 => None,
-        CopyStatus::Creating if state.compute.is_freezing(&s.volume) => None,
+        CopyStatus::Creating if sets.contains(&s.id) || state.compute.is_freezing(&s.volume) => None,
         CopyStatus::Creating => Some(match s.found_as.clone() {
             Some(found_as) => VolumeJob::ManageSnapshot { volume, found_as, snapshot },
             None => VolumeJob::Snapshot { volume, snapshot },
@@ -169,8 +171,12 @@ pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
         volumes.chain(exports::desired_jobs(all).filter_map(|(id, spec)| job("export", id, Some(spec))));
     let volumes = volumes.chain(all.restores.iter().filter_map(|r| job("restore", &r.id, r.job())));
 
-    let snapshots =
-        all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(state, s)));
+    let sets = SnapshotSets::find(state);
+    let snapshots = all
+        .snapshots
+        .by(SnapshotsBy::Busy)
+        .filter_map(|s| job("snapshot", &s.id, of_snapshot(state, &sets, s)));
+    let snapshots = snapshots.chain(sets.jobs(state));
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(state, b)));
     let tags = identity::desired_jobs(state).filter_map(|(id, spec)| job("tag", id, Some(spec)));
     let sweep = job("volumes", "sweep", Some(VolumeJob::Sweep));
@@ -183,7 +189,7 @@ fn desired_job(state: &State, key: &str) -> Option<VolumeJob> {
     let all = &state.volume;
     match key.split_once('/')? {
         ("volume", id) => of_one(state, all.volumes.get(id)?),
-        ("snapshot", id) => of_snapshot(state, all.snapshots.get(id)?),
+        ("snapshot", id) => of_snapshot(state, &SnapshotSets::find(state), all.snapshots.get(id)?),
         ("backup", id) => of_backup(state, all.backups.get(id)?),
         _ => None,
     }
@@ -192,7 +198,9 @@ fn desired_job(state: &State, key: &str) -> Option<VolumeJob> {
 /// See [`cloud_state::Service::finished`].
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     unchecked::finished(&mut state.volume, job, outcome);
-    let jobs::JobSpec::Volume(spec) = &job.spec else { return };
+    let jobs::JobSpec::Volume(spec) = &job.spec else {
+        return snapshot_set_ended(state, now.into(), job, outcome);
+    };
     moves::finished(state, now.into(), job, outcome);
 
     // A record that wants something else by now does not get this result.
@@ -206,15 +214,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
         return sharing::finished(all, id, *shared);
     }
 
-    let end = |since: Timestamp| match outcome {
-        JobOutcome::Failed { why, again } if *again && now.since(since) <= JOB_TIMEOUT => {
-            End::Waits(why.clone())
-        }
-        JobOutcome::Failed { why, again: true } => End::TimedOut(why.clone()),
-        JobOutcome::Failed { why, .. } => End::Failed(why.clone()),
-        _ => End::Done,
-    };
-
+    let end = |since: Timestamp| End::of(outcome, now.since(since));
     match kind {
         "volume" if is_wanted => {
             if let Some(v) = all.volumes.get(id).map(Owned::for_cloud) {
@@ -248,6 +248,17 @@ enum End {
     /// It has been failing for too long, and may have stopped anywhere.
     TimedOut(String),
     Failed(String),
+}
+
+impl End {
+    fn of(outcome: &JobOutcome, tried_for: Duration) -> End {
+        match outcome {
+            JobOutcome::Failed { why, again: true } if tried_for <= JOB_TIMEOUT => End::Waits(why.clone()),
+            JobOutcome::Failed { why, again: true } => End::TimedOut(why.clone()),
+            JobOutcome::Failed { why, .. } => End::Failed(why.clone()),
+            _ => End::Done,
+        }
+    }
 }
 
 /// Removes a volume's record, and all that hangs on it.
@@ -392,6 +403,18 @@ fn snapshot_ended(all: &mut Tables, now: Timestamp, mut s: Snapshot, end: End) {
     }
 
     all.save(Snapshot { status, is_busy, ..s });
+}
+
+/// Gives all snapshots of a set the outcome of its job, if this is such a job.
+fn snapshot_set_ended(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutcome) {
+    let Some(ids) = SnapshotSets::find(state).taken_by(state, job) else { return };
+
+    for id in ids {
+        if let Some(snapshot) = state.volume.snapshots.get(&id).map(Owned::for_cloud) {
+            let end = End::of(outcome, now.since(snapshot.since));
+            snapshot_ended(&mut state.volume, now, snapshot, end);
+        }
+    }
 }
 
 fn backup_ended(all: &mut Tables, now: Timestamp, mut b: Backup, end: End) {

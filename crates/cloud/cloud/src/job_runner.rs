@@ -2,10 +2,11 @@
 
 use crate::disks::fence::check_closed;
 use crate::disks::fence::fence;
+use crate::disks::foreign_snapshots::mark_unmanaged;
 use crate::disks::holders::{self, Action};
 use crate::disks::{
-    Fail, Stop, backups, exports, files, hosts, identity, manage, moves, overwrite, replace, revert, rights,
-    server_snapshots, servers, volumes,
+    Fail, Stop, backups, check_exists, exports, files, hosts, identity, manage, moves, overwrite, remove,
+    replace, revert, rights, server_snapshots, servers, volumes,
 };
 use crate::downloads::{Downloads, WantedFile, download};
 use crate::fencing::{Fencing, Leadership};
@@ -45,7 +46,7 @@ const COPIES: usize = 4;
 pub struct JobRunner {
     fencing: Rc<Fencing>,
     requests: Rc<Requests>,
-    running: RefCell<BTreeMap<u64, Stop>>,
+    running: RefCell<BTreeMap<u64, (JobSpec, Stop)>>,
     done: mpsc::UnboundedSender<(u64, JobOutcome)>,
     /// Images whose files this process is storing, once for each upload.
     uploads: RefCell<Vec<String>>,
@@ -94,6 +95,19 @@ impl JobRunner {
         self.uploads.borrow().contains(image)
     }
 
+    /// A job on one snapshot waits for a job that takes it together with others, and has been told to end.
+    /// That job could take the snapshot behind its deletion.
+    fn waits_for_snapshot_set(&self, job: &JobSpec) -> bool {
+        use volume::VolumeJob::{Snapshot, Unsnapshot};
+        let JobSpec::Volume(Snapshot { snapshot, .. } | Unsnapshot { snapshot, .. }) = job else {
+            return false;
+        };
+        self.running.borrow().values().any(|(other, _)| match other {
+            JobSpec::Disks(DiskJob::Snapshot(set)) => set.images.iter().any(|(_, id)| id == snapshot),
+            _ => false,
+        })
+    }
+
     /// An upload that waits for its turn at another member has no file yet, but is reported.
     fn is_reported(&self, job: &JobSpec) -> bool {
         let JobSpec::Image(image::ImageJob::Watch { ticket, .. }) = job else { return false };
@@ -111,9 +125,10 @@ impl JobRunner {
     }
 
     async fn run(&self, leadership: Option<Leadership>, job: JobSpec, stop: Stop) -> JobOutcome {
-        let Some(leadership) = leadership.filter(|_| !self.waits_for_upload(&job)) else {
+        let Some(leadership) = leadership else { return JobOutcome::Later(RETRY) };
+        if self.waits_for_upload(&job) || self.waits_for_snapshot_set(&job) {
             return JobOutcome::Later(RETRY);
-        };
+        }
 
         match self.execute(&leadership, job.clone(), stop).await {
             Ok(_) if self.is_reported(&job) => JobOutcome::Later(WATCH),
@@ -141,7 +156,7 @@ impl JobRunner {
                 let this = self.clone();
                 let stop = Stop::default();
                 let leadership = self.fencing.leadership();
-                self.running.borrow_mut().insert(number, stop.clone());
+                self.running.borrow_mut().insert(number, (job.clone(), stop.clone()));
                 spawn_local(async move {
                     let may_fill_trash = !matches!(job, JobSpec::Dns(_) | JobSpec::Fence(_));
                     let outcome = this.run(leadership, job, stop).await;
@@ -153,7 +168,7 @@ impl JobRunner {
                 });
             }
             JobTransition::End(number) => {
-                if let Some(stop) = self.running.borrow().get(&number) {
+                if let Some((_, stop)) = self.running.borrow().get(&number) {
                     stop.stop();
                 }
             }
@@ -170,13 +185,32 @@ impl JobRunner {
         job.existing_images().into_iter().filter_map(with_tag).collect()
     }
 
-    async fn execute(&self, leader: &Leadership, job: JobSpec, stop: Stop) -> Result<JobOutcome, Fail> {
-        for (Location { pool, image }, tag) in self.tagged_images(&job) {
-            if matches!(job, JobSpec::Volume(volume::VolumeJob::Delete { .. })) {
-                leader.run([&pool], async move |[pool]| identity::remove(&pool, &image, &tag).await).await?;
-                return Ok(JobOutcome::Done);
-            }
+    async fn delete_volume(&self, leader: &Leadership, at: Location) -> Result<(), Fail> {
+        let (tag, snapshots) = {
+            let machine = self.requests.raft_group.machine();
+            let all = &machine.state().volume;
+            let tag = volume::identity::expected_tag(all, &at).map(str::to_owned);
+            (tag, volume::identity::snapshots_at(all, &at))
+        };
 
+        let Location { pool, image } = at;
+        let delete = async move |[pool]: [_; 1]| {
+            if let Some(tag) = tag {
+                return identity::remove(&pool, &image, &tag, snapshots.as_deref()).await;
+            }
+            holders::check_deletion(&pool, &image, Action::DeleteVolume).await?;
+            mark_unmanaged(&pool, &image, snapshots.as_deref()).await?;
+            remove(&pool, &image).await
+        };
+        leader.run([&pool], delete).await
+    }
+
+    async fn execute(&self, leader: &Leadership, job: JobSpec, stop: Stop) -> Result<JobOutcome, Fail> {
+        if let JobSpec::Volume(volume::VolumeJob::Delete { volume }) = job {
+            return self.delete_volume(leader, volume).await.map(|()| JobOutcome::Done);
+        }
+
+        for (Location { pool, image }, tag) in self.tagged_images(&job) {
             let job = job.clone();
             let check = async move |[pool]: [_; 1]| {
                 identity::check(&pool, &image, &tag).await?;
@@ -324,6 +358,13 @@ async fn for_disks(leader: &Leadership, job: DiskJob, stop: Stop) -> Result<(), 
             }
             return Ok(());
         }
+        DiskJob::Verify { images } => {
+            for Location { pool, image } in images {
+                let image = image.clone();
+                leader.run([pool], async move |[pool]| check_exists(&pool, &image).await).await?;
+            }
+            return Ok(());
+        }
         DiskJob::Snapshot(job) => {
             let pools: Vec<&CephPool> = job.images.iter().map(|(at, _)| &at.pool).collect();
             let job = job.clone();
@@ -466,11 +507,6 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
         O::Replace { disk: Location { pool, image }, staging, staging_id } => {
             leader.run([&pool], async move |[pool]| replace(&pool, &image, &staging, &staging_id).await).await
         }
-        O::Delete { volume: Location { pool, image } } => {
-            leader
-                .run([&pool], async move |[pool]| holders::delete(&pool, &image, Action::DeleteVolume).await)
-                .await
-        }
         O::Snapshot { volume: Location { pool, image }, snapshot } => {
             leader.run([&pool], async move |[pool]| volumes::snapshot(&pool, &image, &snapshot).await).await
         }
@@ -489,10 +525,10 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
             };
             leader.run([&from.pool, &to.pool], copy).await
         }
-        O::Manage { volume: Location { pool, image }, found_as, found_id, size, shared } => {
+        O::Manage { volume: Location { pool, image }, id, found_as, found_id, size, shared } => {
             leader
                 .run([&pool], async move |[pool]| {
-                    manage::manage(&pool, &found_as, found_id.as_deref(), &image, size, shared).await
+                    manage::manage(&pool, [&found_as, &image], found_id.as_deref(), &id, size, shared).await
                 })
                 .await
         }
@@ -516,8 +552,8 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
                 .run([&backup.pool.clone()], async move |[pool]| backups::unbackup(pool, &backup).await)
                 .await
         }
-        O::Sweep | O::AwaitPivot { .. } | O::RefusePivot { .. } => {
-            unreachable!("it has an outcome of its own")
+        O::Delete { .. } | O::Sweep | O::AwaitPivot { .. } | O::RefusePivot { .. } => {
+            unreachable!("`execute` runs it itself")
         }
     }
 }

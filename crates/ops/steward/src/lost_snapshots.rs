@@ -10,7 +10,6 @@ use anyhow::{bail, ensure};
 use backup::disks::pool;
 use cloud_api::compute::snapshots::{ServerSnapshot, ServerSnapshotStatus};
 use cloud_api::volume::backups::Backup;
-use cloud_api::volume::snapshots::Snapshot;
 use cloud_client::Api;
 use levels::{Level, StorageLevel};
 use rados::Errno;
@@ -47,7 +46,8 @@ impl LostSnapshot {
     /// Deletes its record.
     pub async fn delete(&self, api: &Api) -> anyhow::Result<()> {
         let (server, id) = match self {
-            LostSnapshot::OfVolume { id, .. } => return Ok(api.delete::<Snapshot>(&id.into()).await?),
+            // Its data is gone, so it is of no use to an image or a server's snapshot that names it.
+            LostSnapshot::OfVolume { id, .. } => return Ok(api.force_delete_snapshot(&id.into()).await?),
             LostSnapshot::OfServer { id, server } => (server.into(), id.into()),
         };
         api.delete_server_snapshot(&server, &id).await?;

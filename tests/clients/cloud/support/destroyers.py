@@ -44,8 +44,8 @@ def set_up():
         rbd.RBD().mirror_mode_set(pools[name], rbd.RBD_MIRROR_MODE_IMAGE)
     loligo("backup", "store", "add", "here", "--url", f"{T}/store", "--key-file", f"{T}/key")
 
-    for name, ram in ("small", 64), ("large", 128):
-        cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": {"id": name, "name": name, "ram": ram, "vcpus": 1, "disk": 1}})
+    for name, ram, gib in ("small", 64, 1), ("large", 128, 2):
+        cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": {"id": name, "name": name, "ram": ram, "vcpus": 1, "disk": gib}})
     cloud.ok("PUT", f"/compute/v2.1/os-quota-sets/{cloud.project}", {"quota_set": {"instances": -1, "cores": -1}})
     cloud.ok("PUT", f"{volumes.root}/os-quota-sets/{cloud.project}", {"quota_set": {"snapshots": -1, "backups": -1}})
 

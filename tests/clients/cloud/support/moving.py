@@ -29,12 +29,16 @@ def connect(place: str) -> rados.Rados:
 own, far = connect(folder), connect(stock)
 # By the backends of lib.sh.
 POOLS = {"ceph": own.open_ioctx("volumes"), "fast": own.open_ioctx("fast"), "stock": far.open_ioctx("far")}
+# The API does not show the name that a managed image keeps.
+MANAGED: dict[str, str] = {}
 
 
 def place(volume: str) -> tuple[str, str]:
     """The backend and the image that the API names."""
     shown = cloud.find("volume", volume)
     backend = shown["os-vol-host-attr:host"].split("@")[1].split("#")[0]
+    if volume in MANAGED:
+        return backend, MANAGED[volume]
     return backend, f"volume-{shown['os-vol-mig-status-attr:name_id'] or shown['id']}"
 
 

@@ -1,6 +1,7 @@
 //! What all actions of a server share: the check of its state, and the beginning of its task.
 
 use super::tasks::{self, Steps};
+use crate::guests::boot_check;
 use crate::servers::history;
 use cloud_state::compute::{Server, Source, Step, Task, TaskState, VmState};
 use cloud_state::{Ctx, State, Timestamp};
@@ -17,10 +18,11 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
 
     // (A step of the host alone can be replaced by another one. Work on disks ends first.)
     let is_light = s.task.as_ref().is_none_or(|t| {
+        let steps: Vec<&Step> =
+            t.steps.iter().map(|(_, step)| step).filter(|step| **step != boot_check::STEP).collect();
         t.then.is_none_or(VmState::is_plain)
             && (s.vm_state.is_plain() || s.vm_state == VmState::Error)
-            && t.steps.len() == 1
-            && matches!(t.steps[0].1, Step::Host(_) | Step::Restart { .. })
+            && matches!(steps[..], [Step::Host(_) | Step::Restart { .. }])
             && s.launched.is_some()
     });
 

@@ -15,7 +15,7 @@ fn swap_name(s: &Server) -> String {
 }
 
 /// The ephemeral disk that a resize has added. Its own name tells a revert that it has no older data.
-fn added_name(s: &Server) -> String {
+pub fn added_name(s: &Server) -> String {
     format!("{}_disk.local", s.id)
 }
 
@@ -32,7 +32,7 @@ pub fn has_ephemeral(s: &Server) -> bool {
     !ephemerals(s).is_empty()
 }
 
-/// The disks that have a snapshot while the server's resize is unconfirmed, each with its new bytes.
+/// The disks that may have a snapshot while the server's resize is unconfirmed, each with its new bytes.
 pub fn snapshotted(s: &Server) -> Vec<(String, u64)> {
     let Some(old) = s.old_size.as_ref().filter(|_| !s.hardware.is_resized_live) else { return Vec::new() };
     let root = s.disks.first().filter(|d| d.volume().is_none()).map(|d| (&d.id, s.size.disk_gib));
@@ -43,6 +43,12 @@ pub fn snapshotted(s: &Server) -> Vec<(String, u64)> {
         _ => None,
     };
     root.into_iter().chain(ephemeral).map(|(name, gib)| (name.clone(), gib << 30)).collect()
+}
+
+/// True if the unconfirmed resize has asked for more room on one of the [`snapshotted`] disks.
+pub fn has_grown(s: &Server, name: &str) -> bool {
+    let is_root = s.disks.first().is_some_and(|disk| disk.id == name);
+    !is_root || s.old_size.as_ref().is_some_and(|old| s.size.disk_gib > old.disk_gib)
 }
 
 fn add(state: &State, s: &mut Server, name: &str) -> Result<(), Fault> {

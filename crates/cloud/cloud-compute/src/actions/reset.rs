@@ -5,6 +5,7 @@
 //! action: its steps become the first of the next one.
 
 use super::{local_disks, resize, tasks};
+use crate::guests::boot_check;
 use crate::migration::migrations;
 use crate::other_services;
 use crate::servers::history;
@@ -129,6 +130,8 @@ fn unfinished_work(state: &State, s: &mut Server, task: &Task) -> Vec<Step> {
         Some(Step::Disks(_)) if task.late => work = give_up(s, &work),
         _ => {}
     }
+    // It belongs to a boot, which does not follow any more.
+    work.retain(|step| *step != boot_check::STEP);
 
     for step in steps(task) {
         if let Step::Rescue(Some(name)) = step

@@ -1,6 +1,6 @@
 //! Resize and cold migration, with their confirmation and revert.
 //!
-//! Invariant: a revert takes a disk back to the snapshot of the last resize, and to no earlier one.
+//! Invariant: a revert rolls back only a disk that must shrink, and only to the snapshot of the last resize.
 
 use super::action_steps::{begin, check, root};
 use super::tasks::Steps;
@@ -163,8 +163,14 @@ pub fn revert(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -
         steps.extend([Step::Host(Power::Gone), Step::Move]);
     }
 
-    let go_back = |(name, _)| Step::Disks(DiskJob::GoBack { name, not_before: Timestamp::default() });
-    steps.extend(local_disks::snapshotted(&s).into_iter().map(go_back));
+    for (name, _) in local_disks::snapshotted(&s) {
+        let job = if local_disks::has_grown(&s, &name) {
+            DiskJob::GoBack { name, not_before: Timestamp::default() }
+        } else {
+            DiskJob::Forget { name }
+        };
+        steps.push(Step::Disks(job));
+    }
     if let Some(old) = s.old_size.clone() {
         let new = s.size.clone();
         steps.extend(local_disks::fit_blank_disks(state, &mut s, &new, &old)?.into_iter().map(Step::Disks));

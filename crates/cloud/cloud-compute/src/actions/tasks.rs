@@ -6,8 +6,9 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
+use super::local_disks;
 use crate::guests::open_disks::unshared_disks;
-use crate::guests::{guest, start_order, unchecked};
+use crate::guests::{boot_check, guest, start_order, unchecked};
 use crate::hosts::{agents, reserved_volumes};
 use crate::migration::migrations;
 use crate::servers::{formats, history};
@@ -61,6 +62,7 @@ pub fn begin(
     if then != Some(VmState::Deleted) {
         preparations.extend(before_imported_boot(state, &server, &steps));
         preparations.extend(end_of_rescue(&server, &steps, then));
+        boot_check::insert(state, &server, &mut steps);
 
         // Meanwhile clients see the task state of the action that they asked for.
         let task_state = steps.first().map_or(TaskState::Hidden, |(task_state, _)| *task_state);
@@ -442,11 +444,13 @@ fn waits_for_holder(state: &State, server: &Server) -> bool {
         DiskJob::Remove(names) => names.iter().any(|name| waits(Action::DeleteDisk, name)),
         DiskJob::Make(disks) => disks.iter().any(|disk| disk.anew && waits(Action::RebuildDisk, &disk.name)),
         DiskJob::GoBack { name, .. } => waits(Action::RevertResize, name),
+        DiskJob::Retire { name } => waits(Action::DeleteDisk, name),
         DiskJob::Config { .. }
         | DiskJob::Grow { .. }
         | DiskJob::Forget { .. }
         | DiskJob::Fence(_)
         | DiskJob::AwaitClosed { .. }
+        | DiskJob::Verify { .. }
         | DiskJob::Snapshot(_) => false,
     }
 }
@@ -478,6 +482,11 @@ fn disk_job(state: &State, s: &Server) -> Option<DiskJob> {
         Step::Disks(DiskJob::AwaitClosed { .. }) => {
             let is_reported = s.task.as_ref()?.last_error.is_some();
             Some(DiskJob::AwaitClosed { images: unshared_disks(state, s), is_reported })
+        }
+        Step::Disks(DiskJob::Verify { .. }) => Some(DiskJob::Verify { images: boot_check::images(state, s) }),
+        // A revert takes away the disk that its resize has added, and the guest may have written to it.
+        Step::Disks(DiskJob::Remove(names)) if !s.is_going() && *names == [local_disks::added_name(s)] => {
+            Some(DiskJob::Retire { name: local_disks::added_name(s) })
         }
         Step::Disks(job) => Some(job.clone()),
         Step::Snapshot { .. } => snapshot_disks::job(state, s),

@@ -5,6 +5,7 @@
 //! - `open_disks`: the images that it has open.
 //! - `start_order`: when it starts after a failure. `unchecked`: when it may run elsewhere.
 
+pub mod boot_check;
 pub mod consoles;
 pub mod crashes;
 pub mod diagnostics;

@@ -47,7 +47,10 @@ pub fn start(ctx: &Ctx<'_>, state: &mut State, id: &str, runs: bool) -> Result<(
 /// Shuts an imported server down, and takes it off its host.
 pub fn give_back(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
     let s = find(state, id)?;
-    let is_starting = matches!(s.step(), Some(Step::Host(_) | Step::Disks(DiskJob::AwaitClosed { .. })));
+    let is_starting = matches!(
+        s.step(),
+        Some(Step::Host(_) | Step::Disks(DiskJob::AwaitClosed { .. } | DiskJob::Verify { .. }))
+    );
     if s.next_host.is_some() || s.rescue.is_some() || s.task.is_some() && !is_starting {
         return Err(Fault::conflict("It is busy, moves or is rescued. Let that end."));
     }

@@ -103,6 +103,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
 
         // The disks wait for the images that are being made of them, but this one would go with the server.
         other_services::delete_shelved_image(state, now, &s);
+        crate::snapshots::frozen_images::discard_unless_frozen(state, now, &s);
 
         // Only the end of a live migration says which host has the guest.
         let live = migrations::active(state, &s.id).cloned();

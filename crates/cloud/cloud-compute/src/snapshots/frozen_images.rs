@@ -4,8 +4,8 @@
 //! volumes, once the guest is frozen. A root disk gets the RBD snapshot `snapshot-IMAGE`, which each attempt
 //! of the copy reads, and which a last stage, `Remove`, takes away.
 
-use crate::other_services;
 use crate::servers::history;
+use crate::{hardware, other_services};
 use cloud_image::{Writer, of_servers};
 use cloud_state::compute::{DiskJob, FrozenImage, Server, Step, Task};
 use cloud_state::volume::SnapshotStage::{Remove, Thaw};
@@ -60,6 +60,15 @@ pub fn being_copied(server: &Server) -> Option<String> {
     match &server.task.as_ref()?.steps[..] {
         [(_, Step::Image(image)), (_, Step::FrozenImage(_)), ..] => Some(image.clone()),
         _ => None,
+    }
+}
+
+/// A server is deleted. If its guest must be frozen for an image, and only a thaw that will not come could
+/// have confirmed that, the image goes.
+pub fn discard_unless_frozen(state: &mut State, now: Timestamp, server: &Server) {
+    let must_be_frozen = hardware::check_snapshot(server).is_err();
+    if must_be_frozen && let Some(task) = &server.task {
+        interrupt(state, now, server, task);
     }
 }
 

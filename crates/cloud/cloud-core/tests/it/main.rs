@@ -11,6 +11,7 @@ mod conditions;
 mod cost;
 mod delegation;
 mod deletions;
+mod disk_losses;
 mod ec2_signatures;
 mod ec2_tokens;
 mod empty_fields;

@@ -183,7 +183,7 @@ fn saved_memory_is_never_resumed_on_disks_that_were_rolled_back() {
 fn a_volume_that_has_left_must_be_excluded() {
     let detach = format!("DELETE {ATTACHMENTS}/$os-volume_attachments");
     let attach = r#"{"volumeAttachment":{"volumeId":"$os-volume_attachments"}}"#;
-    let delete = format!("DELETE {VOLUME}?cascade=1");
+    let delete = format!("DELETE {VOLUME}?cascade=1&force=1");
     let make_read_only = format!(r#"POST {VOLUME}/action {{"os-update_readonly_flag":{{"readonly":true}}}}"#);
     let attach_again = format!("POST {ATTACHMENTS} {attach}");
 
@@ -195,7 +195,7 @@ fn a_volume_that_has_left_must_be_excluded() {
         let mut scene = Scene::default();
         let snapshot = take(&mut scene, "k");
         for line in lines {
-            ok(&mut scene, "member", line);
+            ok(&mut scene, "admin", line);
         }
         expect_exclusion(&mut scene, &snapshot, obstacle);
     }
@@ -207,7 +207,7 @@ fn a_volume_that_has_left_must_be_excluded() {
     ok(&mut scene, "member", &rollback(&snapshot, json!({"stop": true})));
 
     let part = volume_snapshot(&mut scene, &snapshot);
-    ok(&mut scene, "member", &format!("DELETE {part}"));
+    ok(&mut scene, "admin", &format!(r#"POST {part}/action {{"os-force_delete":{{}}}}"#));
     expect_exclusion(&mut scene, &snapshot, "its volume snapshot was deleted, or is not available");
 }
 
@@ -617,5 +617,14 @@ fn a_reset_during_a_freeze_gives_the_image_up_and_removes_its_snapshot() {
 
     ok(&mut scene, "admin", &action(r#"{"os-resetState":{"state":"active"}}"#));
     assert_eq!(stages(&mut scene), [(Take, 1), (Remove, 1)]);
+    assert_eq!(image_status(&mut scene, &image), Value::Null);
+}
+
+#[test]
+fn a_deletion_during_a_freeze_leaves_no_image_that_had_to_be_frozen() {
+    let mut scene = with_guest_agent(true, true);
+    let image = begin_image(&mut scene);
+
+    ok(&mut scene, "member", &format!("DELETE {SERVER}"));
     assert_eq!(image_status(&mut scene, &image), Value::Null);
 }

@@ -78,13 +78,14 @@ pub enum DiskJob {
         #[serde(skip)]
         content: Option<Box<ConfigDrive>>,
     },
-    /// It has at least so many bytes. Before that, the snapshot [`BEFORE_RESIZE`] keeps it as it is.
+    /// It has at least so many bytes. If it must grow for that, the snapshot [`BEFORE_RESIZE`] keeps it as it
+    /// was.
     Grow {
         name: String,
         /// Its size.
         bytes: u64,
     },
-    /// It is as it was at [`BEFORE_RESIZE`], if there is such a snapshot.
+    /// It is as it was at [`BEFORE_RESIZE`], if there is such a snapshot. Its newer content goes to the trash.
     GoBack {
         name: String,
         /// An older snapshot is of an earlier resize, and is only removed. Records have none: it is looked up
@@ -107,7 +108,17 @@ pub enum DiskJob {
         #[serde(skip)]
         is_reported: bool,
     },
+    /// These images exist, and each imported one is still its volume's. From format level 6 on.
+    Verify {
+        /// Records have none: they are looked up when the job is issued.
+        #[serde(skip)]
+        images: Vec<Location>,
+    },
     /// No record has it: it is derived from a step of its own.
     #[serde(skip)]
     Snapshot(SnapshotJob),
+    /// This disk waits a week in the trash. No record has it: it is derived from a `Remove` that would take
+    /// data from a server which lives on.
+    #[serde(skip)]
+    Retire { name: String },
 }

@@ -240,6 +240,12 @@ impl Row for Image {
             entries.extend(self.tags.iter().map(|tag| ImagesBy::Tag(tag)));
         }
 
+        if self.has_file() {
+            for snapshot in self.snapshots() {
+                entries.add(ImagesBy::Snapshot(&self.owner, &snapshot));
+            }
+        }
+
         entries.extend((self.status == Status::Importing).then_some(ImagesBy::Importing(&self.owner)));
     }
 }
@@ -257,6 +263,8 @@ pub enum ImagesBy<'a> {
     Source(&'a str),
     /// A project's images of a server, ranked by creation.
     Server(&'a str, &'a str),
+    /// A project's complete images that name this snapshot of a volume.
+    Snapshot(&'a str, &'a str),
     /// A project's. The sums: bytes stored, bytes staged, and images whose files are arriving.
     Owner(&'a str),
     /// Those of a project that the cloud downloads.

@@ -154,7 +154,7 @@ pub enum VolumeJob {
         /// The staging image's RBD id.
         staging_id: String,
     },
-    /// Remove it with its snapshots. Volumes that were made of it stay whole.
+    /// Remove it with the cloud's snapshots of it. Volumes that were made of it stay whole.
     Delete { volume: Location },
     /// Take a snapshot.
     Snapshot { volume: Location, snapshot: String },
@@ -199,7 +199,9 @@ pub enum VolumeJob {
     /// Make an image of the same pool a volume's.
     Manage {
         volume: Location,
-        /// The image's name so far.
+        /// The volume's id.
+        id: String,
+        /// The image's name so far. It keeps that name, unless an earlier release has taken the request.
         found_as: String,
         /// Its RBD id, unless an earlier release has taken the request.
         found_id: Option<String>,

@@ -282,7 +282,7 @@ owned! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub group: Option<String>,
         // Earlier releases drop the next three fields when they change the record, and may do so.
-        /// Its imported image was tagged with its id.
+        /// Its imported or managed image must have its id as a tag.
         #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
         pub is_tagged: bool,
         /// While it is being managed: the RBD id of the image that the request has found.
@@ -373,6 +373,14 @@ owned! {
 
     fn target(&self) -> Target {
         Target::project(&self.project)
+    }
+}
+
+impl Snapshot {
+    /// The record with which its deletion begins.
+    pub fn into_deleting(self, now: Timestamp) -> Snapshot {
+        let status = CopyStatus::Deleting;
+        Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..self }
     }
 }
 

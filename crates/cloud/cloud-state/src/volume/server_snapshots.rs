@@ -98,9 +98,13 @@ impl Row for ServerSnapshot {
         entries.extend(self.held.iter().map(|held| ServerSnapshotsBy::HeldDisk(&held.disk.id)));
         entries.extend(self.for_clone.as_ref().map(|_| ServerSnapshotsBy::ForClones));
 
-        if self.status == ServerSnapshotStatus::Creating {
-            let of_volumes = self.disks.iter().filter_map(|disk| disk.volume_snapshot.as_deref());
-            entries.extend(of_volumes.map(ServerSnapshotsBy::Taking));
+        let of_volumes = self.disks.iter().filter_map(|disk| disk.volume_snapshot.as_deref());
+        match self.status {
+            ServerSnapshotStatus::Creating => entries.extend(of_volumes.map(ServerSnapshotsBy::Taking)),
+            ServerSnapshotStatus::Available | ServerSnapshotStatus::RollingBack => {
+                entries.extend(of_volumes.map(ServerSnapshotsBy::Part));
+            }
+            ServerSnapshotStatus::Deleting | ServerSnapshotStatus::Error => {}
         }
     }
 }
@@ -114,6 +118,8 @@ pub enum ServerSnapshotsBy<'a> {
     HeldDisk(&'a str),
     /// The one with which this snapshot of a volume is being taken.
     Taking(&'a str),
+    /// The usable one that has this snapshot of a volume as a part.
+    Part(&'a str),
     ForClones,
 }
 
@@ -123,7 +129,7 @@ impl IndexKey<ServerSnapshot> for ServerSnapshotsBy<'_> {}
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotJob {
     pub stage: SnapshotStage,
-    /// The id of the server's snapshot.
+    /// The id of the server's snapshot, or of the image or group snapshot that the images are taken for.
     pub id: String,
     /// At least one image, each with the id that names its RBD snapshot.
     pub images: Vec<(Location, String)>,

@@ -1,4 +1,4 @@
-//! Snapshots of groups (from 3.14 on). As with Cinder's RBD driver, each volume's is taken at its own moment.
+//! Snapshots of groups (from 3.14 on). All volumes are taken at one instant ([`crate::snapshot_sets`]).
 
 use crate::common::{listable, page};
 use crate::{find, policy as rule, snapshots};

@@ -1,15 +1,22 @@
 //! The tag by which an image with a reusable name is known as a volume's ([`cloud_core::volume::identity`]).
 
+use super::foreign_snapshots::mark_unmanaged;
 use super::holders::{self, Action};
 use super::volumes::NewImage;
 use super::{At, Fail, build, find_id, forced, forget_name, id, lookup, move_to_trash, remove_leftovers};
 use cloud_core::volume::{VolumeJob, image_bytes};
 use rados_core::{Host, Pool};
 use rbd_core::{directory, metadata, names};
+use std::time::Duration;
 use types::Errno;
 
 /// The key of the image's metadata that has the volume's id.
 const TAG_KEY: &str = "loligo.volume_id";
+
+/// The key of a further volume's tag. A mirrored image may be a volume of a cloud at each site.
+fn further_tag_key(volume: &str) -> String {
+    format!("{TAG_KEY}.{volume}")
+}
 
 /// What a volume's name leads to.
 enum Lookup {
@@ -23,7 +30,10 @@ async fn look_up<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<Lo
     let own_id = async || {
         let image_id = id(pool, name).await?.ok_or(Errno::ENOENT)?;
         let tag = metadata::get(pool, &names::header(&image_id), TAG_KEY).await?;
-        if tag == volume.as_bytes() { Ok(image_id) } else { Err(Errno::ENOENT) }
+        if tag != volume.as_bytes() {
+            metadata::get(pool, &names::header(&image_id), &further_tag_key(volume)).await?;
+        }
+        Ok(image_id)
     };
 
     Ok(match lookup::find(pool, name, own_id).await? {
@@ -36,7 +46,19 @@ async fn look_up<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<Lo
 /// Tags the image with this name, if there is one.
 pub async fn tag<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
     let Some(image_id) = find_id(pool, name).await? else { return Ok(()) };
-    metadata::set(&forced(pool), &names::header(&image_id), TAG_KEY, volume.as_bytes()).await.at(name)
+    tag_by_id(pool, &image_id, volume).await.at(name)
+}
+
+/// Tags the image with this RBD id. Another volume's tag stays.
+pub async fn tag_by_id<R: Host>(pool: &Pool<R>, image_id: &str, volume: &str) -> Result<(), Errno> {
+    let header = names::header(image_id);
+    let key = match metadata::get(pool, &header, TAG_KEY).await {
+        Ok(tag) if tag == volume.as_bytes() => return Ok(()),
+        Ok(_) => further_tag_key(volume),
+        Err(Errno::ENOENT) => TAG_KEY.to_owned(),
+        Err(e) => return Err(e),
+    };
+    metadata::set(&forced(pool), &header, &key, volume.as_bytes()).await
 }
 
 /// Fails if a volume's name belongs to another image now.
@@ -74,14 +96,21 @@ pub async fn tag_replacement<R: Host>(pool: &Pool<R>, job: &VolumeJob, volume: &
     }
 }
 
-/// As [`super::remove`], but another image that has taken the volume's name stays.
-pub async fn remove<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
+/// As [`super::remove`], but another image that has taken the volume's name stays. `snapshots` is for
+/// [`mark_unmanaged`].
+pub async fn remove<R: Host>(
+    pool: &Pool<R>,
+    name: &str,
+    volume: &str,
+    snapshots: Option<&[String]>,
+) -> Result<(), Fail> {
     remove_leftovers(pool, name).await?;
 
     match look_up(pool, name, volume).await? {
         Lookup::Own(image_id) => {
             holders::check_deletion(pool, name, Action::DeleteVolume).await?;
-            move_to_trash(pool, name, &image_id).await
+            mark_unmanaged(pool, name, snapshots).await?;
+            move_to_trash(pool, name, &image_id, name, Duration::ZERO).await
         }
         Lookup::Missing => forget_name(pool, name).await,
         Lookup::Foreign => {

@@ -1,8 +1,8 @@
-//! Images and snapshots that others have made: what a pool has, and taking one in under Cinder's name.
+//! Images and snapshots that others have made: what a pool has, and taking one in.
 
 use super::volumes::{change, extend, share, snap_name};
-use super::{At, Fail, GIB, forget_name, id};
-use cloud_core::volume::FoundImage;
+use super::{At, Fail, GIB, find_id, forget_name, id, identity};
+use cloud_core::volume::{FoundImage, is_reusable_name};
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory, names, sync};
 use std::cell::RefCell;
@@ -62,34 +62,42 @@ pub async fn inventory<R: Host>(pool: Pool<R>, only: Option<String>) -> Result<V
     Ok(found.into_inner())
 }
 
-/// Renames an image to a volume's name, and gives it the volume's GiB. `image_id` is the one that
-/// the name `old` must still have.
+/// Makes the image `old` that of a volume, and gives it the volume's GiB. `image_id` is the one that the name
+/// `old` must still have. `new` differs from `old` only in a request that an earlier release has taken.
 pub async fn manage<R: Host>(
     pool: &Pool<R>,
-    old: &str,
+    [old, new]: [&str; 2],
     image_id: Option<&str>,
-    new: &str,
+    volume: &str,
     size: u64,
     shared: bool,
 ) -> Result<(), Fail> {
-    if id(pool, new).await.at(new)?.is_none() {
-        if let Some((present, found)) = id(pool, old).await.at(old)?.zip(image_id)
-            && present != found
-        {
-            return Err(Fail::never(format!("another image has taken the name {old}")));
+    if old == new {
+        let present = check_identity(pool, old, image_id).await?;
+        if is_reusable_name(old) {
+            identity::tag_by_id(pool, &present, volume).await.at(old)?;
         }
-
+    } else if id(pool, new).await.at(new)?.is_none() {
+        check_identity(pool, old, image_id).await?;
         forget_name(pool, new).await?;
-        match directory::rename(pool, old, new).await {
-            Err(Errno::ENOENT) => return Err(Fail::never(format!("image {old} is not there"))),
-            renamed => renamed.at(old)?,
-        }
+        directory::rename(pool, old, new).await.at(old)?;
     } else if id(pool, old).await.at(old)?.is_none() {
         forget_name(pool, old).await?;
     }
 
     extend(pool, new, size * GIB).await?;
     if shared { share(pool, new, true).await } else { Ok(()) }
+}
+
+/// The RBD id of the image with this name. Fails if that is not the expected one.
+async fn check_identity<R: Host>(pool: &Pool<R>, name: &str, expected: Option<&str>) -> Result<String, Fail> {
+    let Some(present) = find_id(pool, name).await? else {
+        return Err(Fail::never(format!("image {name} is not there")));
+    };
+    if expected.is_some_and(|expected| expected != present) {
+        return Err(Fail::never(format!("another image has taken the name {name}")));
+    }
+    Ok(present)
 }
 
 /// Renames a snapshot to the name of the one with this id, and protects it.

@@ -13,6 +13,8 @@ mod encryption;
 pub mod exports;
 pub mod fence;
 pub mod files;
+pub mod foreign_snapshots;
+mod former;
 pub mod holders;
 pub mod hosts;
 pub mod identity;
@@ -238,6 +240,11 @@ async fn load_header<R: Host>(pool: &Pool<R>, name: &str) -> Result<Header, Fail
     lookup::require(pool, name, async || header_of(pool, name).await).await
 }
 
+/// Fails if no image has this name.
+pub async fn check_exists<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
+    lookup::require(pool, name, async || directory::id_of(pool, name).await).await.map(drop)
+}
+
 /// False also without the image.
 async fn has_snap<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<bool, Fail> {
     let look = async || header_of(pool, name).await?.user_snap(snap).map(drop);
@@ -338,15 +345,25 @@ async fn remove_leftovers<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fai
 
 /// Moves an image to the trash, if there is one of this name.
 async fn discard<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
-    let Some(id) = id(pool, name).await.at(name)? else { return forget_name(pool, name).await };
-    move_to_trash(pool, name, &id).await
+    discard_after(pool, name, Duration::ZERO).await
 }
 
-async fn move_to_trash<R: Host>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Fail> {
+/// As [`discard`], but the trash keeps the image for at least this time.
+async fn discard_after<R: Host>(pool: &Pool<R>, name: &str, kept: Duration) -> Result<(), Fail> {
+    let Some(id) = id(pool, name).await.at(name)? else { return forget_name(pool, name).await };
+    move_to_trash(pool, name, &id, name, kept).await
+}
+
+/// The trash lists the image as a deleted `disk`.
+async fn move_to_trash<R: Host>(
+    pool: &Pool<R>,
+    name: &str,
+    id: &str,
+    disk: &str,
+    kept: Duration,
+) -> Result<(), Fail> {
     // A pool's first deletion makes the object that lists its trash.
-    directory::trash_move_as(&forced(pool), name, id, &format!("{name}{DELETED}"), Duration::ZERO)
-        .await
-        .at(name)
+    directory::trash_move_as(&forced(pool), name, id, &format!("{disk}{DELETED}"), kept).await.at(name)
 }
 
 /// Removes the object of a name that the directory does not have. A renaming that broke off leaves one.

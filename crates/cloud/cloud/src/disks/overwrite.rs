@@ -2,12 +2,12 @@
 //!
 //! The content goes into a staging image beside the disk, and one write then makes the disk's name open the
 //! staging image ([`backup_core::swap`]). So the name opens the old content or the new at every moment,
-//! whatever becomes of this process or of the source. The former image goes to the trash, and from there like
-//! a deleted one.
+//! whatever becomes of this process or of the source. The former image goes to the trash, where that of a
+//! volume waits for a week ([`former`]).
 
 use super::holders::{self, Action};
 use super::volumes::change;
-use super::{At, CLONE_SNAP, DELETED, Fail, discard, forced, id, lookup, remove_snap, staging_name};
+use super::{At, CLONE_SNAP, DELETED, Fail, discard, forced, former, id, lookup, remove_snap, staging_name};
 use backup::StagingImage;
 use backup::partial_copy::{self, Content};
 use backup::replace::{self, Former};
@@ -43,12 +43,12 @@ pub(super) async fn check_free(pool: &Pool<Local>, name: &str, action: Action) -
     find(pool, name).await?.check_free(pool, action).await.or_else(|e| failure(e, name))
 }
 
-async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
+async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str, kept: Duration) -> Result<(), Fail> {
     // A swap that has begun must end, also in a pool that the staging image has filled.
     let pool = forced(pool);
     let new_image = staging_name(name);
     let label = trash_label(name);
-    let swapped = replace::swap_names(&pool, name, &new_image, staging_id, &label, Duration::ZERO);
+    let swapped = replace::swap_names(&pool, name, &new_image, staging_id, &label, kept);
     swapped.await.or_else(|e| failure(e, name))
 }
 
@@ -80,7 +80,7 @@ async fn abort_copy(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<
     let undo = replace::undo_snapshot(staging_id);
     match partial_copy::inspect(pool, &former, staging_id).await.at(name)? {
         Content::Diverged => return Ok(()),
-        Content::Copied => {}
+        Content::Copied => former::keep(pool, name, &undo).await?,
         Content::Partial => {
             former.check_free(pool, Action::RevertVolume).await.or_else(|e| failure(e, name))?;
             let roll_back =
@@ -97,7 +97,7 @@ pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
     let new_image = staging_name(name);
     if let Some(staging_id) = id(pool, &new_image).await.at(name)? {
         match directory::id_of(pool, name).await {
-            Ok(opened) if opened == staging_id => return swap(pool, name, &staging_id).await,
+            Ok(opened) if opened == staging_id => return swap(pool, name, &staging_id, former::KEPT).await,
             Ok(_) => {
                 let aborted = abort_copy(&forced(pool), name, &staging_id).await;
                 with_warning(pool, name, &staging_id, aborted).await?;
@@ -138,7 +138,7 @@ pub async fn rebuild(
         holders::check(pool, name, Action::RebuildDisk).await
     };
     let staging_id = make_staging_image(pool, name, make_and_check).await?;
-    swap(pool, name, &staging_id).await
+    swap(pool, name, &staging_id, Duration::ZERO).await
 }
 
 /// Makes a staging image with the size, layout, features, metadata and snapshots of a volume.
@@ -158,6 +158,7 @@ async fn copy_in(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(),
     with_warning(pool, name, staging_id, copied.or_else(|e| failure(e, name))).await?;
 
     let undo = replace::undo_snapshot(staging_id);
+    former::keep(pool, name, &undo).await?;
     change(pool, name, async |volume: &Image<Local>| remove_snap(volume, &undo).await).await?;
     discard(pool, &new_image).await
 }
@@ -232,6 +233,6 @@ pub async fn refill(
     if former.is_overwritten {
         return copy_in(pool, name, &staging_id).await;
     }
-    swap(pool, name, &staging_id).await?;
+    swap(pool, name, &staging_id, former::KEPT).await?;
     change(pool, name, remove_clone_snaps).await
 }

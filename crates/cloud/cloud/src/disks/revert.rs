@@ -1,12 +1,13 @@
 //! A volume's revert to one of its snapshots.
 //!
 //! It works in place. From before its first write until after its last, an undo snapshot has the volume's
-//! former content. So a volume without that snapshot is whole, and one with it can be made whole.
+//! former content. So a volume without that snapshot is whole, and one with it can be made whole. In the
+//! end that content goes to the trash ([`former`]).
 
 use super::holders::Action;
 use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
-use super::{At, Fail, GIB, ensure_snap, forced, has_snap, load_header, remove_snap};
+use super::{At, Fail, GIB, ensure_snap, forced, former, has_snap, load_header, remove_snap};
 use cloud_core::volume::image_bytes;
 use rados::Local;
 use rados_core::Pool;
@@ -51,6 +52,7 @@ pub async fn revert(
     };
     change(pool, volume, roll_back).await?;
 
+    former::keep(pool, volume, undo_snapshot).await?;
     change(&forced(pool), volume, async |image: &Image<Local>| remove_snap(image, undo_snapshot).await).await
 }
 

@@ -1,12 +1,12 @@
 //! The RBD snapshots of all disks of a server, and the rollback to them ([`SnapshotStage`]).
 //!
 //! A rollback works in place, so it copies nothing and keeps newer snapshots. Until it has ended on all
-//! disks, the snapshot [`UNDO_SNAPSHOT`] has the former content of each.
+//! disks, the snapshot [`UNDO_SNAPSHOT`] has the former content of each. Then that goes to the trash.
 
 use super::holders::Action;
 use super::overwrite::check_free;
 use super::volumes::{change, snap_name};
-use super::{At, Fail, Stop, open, remove_snap, remove_snap_of, with};
+use super::{At, Fail, Stop, former, has_snap, open, remove_snap, remove_snap_of, with};
 use cloud_core::compute::UNDO_SNAPSHOT;
 use cloud_core::volume::{SnapshotJob, SnapshotStage};
 use rados::Local;
@@ -45,7 +45,7 @@ pub async fn execute(pools: Vec<Pool<Local>>, job: SnapshotJob, stop: Stop) -> R
             SnapshotStage::Prepare => prepare(disk).await?,
             SnapshotStage::Apply => roll_back(disk, &disk.snapshot).await?,
             SnapshotStage::Undo => roll_back(disk, UNDO_SNAPSHOT).await?,
-            SnapshotStage::CleanUp => remove(disk, &[UNDO_SNAPSHOT]).await?,
+            SnapshotStage::CleanUp => clean_up(disk).await?,
             SnapshotStage::Freeze | SnapshotStage::Take | SnapshotStage::Thaw => {
                 unreachable!("it is no work on one disk")
             }
@@ -98,6 +98,13 @@ async fn remove(disk: &Disk, snapshots: &[&str]) -> Result<(), Fail> {
         remove_snap_of(&disk.pool, &disk.image, snapshot).await?;
     }
     Ok(())
+}
+
+async fn clean_up(disk: &Disk) -> Result<(), Fail> {
+    if has_snap(&disk.pool, &disk.image, UNDO_SNAPSHOT).await? {
+        former::keep(&disk.pool, &disk.image, UNDO_SNAPSHOT).await?;
+    }
+    remove(disk, &[UNDO_SNAPSHOT]).await
 }
 
 fn size_at(image: &Image<Local>, snapshot: &str) -> Result<u64, Fail> {

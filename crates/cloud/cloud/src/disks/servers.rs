@@ -2,8 +2,11 @@
 
 use super::holders::{self, Action};
 use super::overwrite::rebuild;
-use super::volumes::{NewImage, snap_name};
-use super::{At, Fail, Stop, build, ensure_snap, mkfs, open, remove, remove_snap, remove_snap_of, with};
+use super::volumes::{NewImage, change, snap_name};
+use super::{
+    At, Fail, Stop, build, discard_after, ensure_snap, forced, former, mkfs, open, remove, remove_snap,
+    remove_snap_of, with,
+};
 use cloud_core::Timestamp;
 use cloud_core::compute::{BEFORE_RESIZE, DiskJob, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
@@ -11,6 +14,9 @@ use rados::Local;
 use rados_core::{Host, Pool};
 use rbd_core::{Image, directory};
 use runtime::System;
+
+/// Begins the name of the snapshot that has a disk's newest content while its resize is reverted.
+const BEFORE_REVERT: &str = "loligo-server.before-revert-";
 
 /// Does what a server waits for. New disks may be made of `images`.
 pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) -> Result<(), Fail> {
@@ -30,11 +36,18 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
         DiskJob::GoBack { name, not_before } => {
             holders::check(&vms, &name, Action::RevertResize).await?;
             let go_back = async |disk: &Image<Local>| go_back(disk, &name, not_before).await;
-            with(open(&vms, &name).await?, go_back).await
+
+            // The disk shrinks, and its newer content may be what has filled the pool's quota.
+            change(&forced(&vms), &name, go_back).await
+        }
+        DiskJob::Retire { name } => {
+            holders::check_deletion(&vms, &name, Action::DeleteDisk).await?;
+            discard_after(&vms, &name, former::KEPT).await?;
+            remove(&vms, &name).await
         }
         // A rebuild that has failed may have left no disk.
         DiskJob::Forget { name } => remove_snap_of(&vms, &name, BEFORE_RESIZE).await,
-        DiskJob::Fence(_) | DiskJob::AwaitClosed { .. } | DiskJob::Snapshot(_) => {
+        DiskJob::Fence(_) | DiskJob::AwaitClosed { .. } | DiskJob::Verify { .. } | DiskJob::Snapshot(_) => {
             unreachable!("its images are in several pools, so `job_runner` opens them")
         }
         DiskJob::Remove(names) => {
@@ -80,26 +93,35 @@ async fn config<R: Host>(vms: &Pool<R>, name: &str, content: &ConfigDrive) -> Re
 }
 
 async fn grow<R: Host>(disk: &Image<R>, bytes: u64) -> Result<(), Fail> {
-    ensure_snap(disk, BEFORE_RESIZE).await?;
-
+    // A disk that keeps its size gets no snapshot, so a revert leaves it as it is.
     if disk.size() >= bytes {
         return Ok(());
     }
 
+    ensure_snap(disk, BEFORE_RESIZE).await?;
     disk.resize(bytes, false, |_, _| ()).await.at("the server's disk grows")
 }
 
 async fn go_back<R: Host>(disk: &Image<R>, name: &str, not_before: Timestamp) -> Result<(), Fail> {
-    // Without a snapshot it was done before.
-    let Ok(taken) = disk.header().user_snap(BEFORE_RESIZE).map(|snap| snap.info.timestamp) else {
-        return Ok(());
-    };
-
-    if Timestamp::from(taken) < not_before {
-        tracing::warn!("{name} is not rolled back: its snapshot {BEFORE_RESIZE} is older than the resize");
-    } else {
-        disk.snap_rollback(BEFORE_RESIZE, |_, _| ()).await.at("the server's disk goes back")?;
+    // Without a snapshot the disk has not grown, or was rolled back by an earlier attempt.
+    if let Ok(snapshot) = disk.header().user_snap(BEFORE_RESIZE).map(|snap| snap.info.clone()) {
+        if Timestamp::from(snapshot.timestamp) < not_before {
+            tracing::warn!(
+                "{name} is not rolled back: its snapshot {BEFORE_RESIZE} is older than the resize"
+            );
+        } else {
+            let newest = format!("{BEFORE_REVERT}{}", snapshot.id.0);
+            ensure_snap(disk, &newest).await?;
+            former::keep(disk.pool(), name, &newest).await?;
+            disk.snap_rollback(BEFORE_RESIZE, |_, _| ()).await.at("the server's disk goes back")?;
+        }
+        remove_snap(disk, BEFORE_RESIZE).await?;
     }
 
-    remove_snap(disk, BEFORE_RESIZE).await
+    for snap in disk.snaps().await.at(name)? {
+        if snap.info.name.starts_with(BEFORE_REVERT) {
+            remove_snap(disk, &snap.info.name).await?;
+        }
+    }
+    Ok(())
 }

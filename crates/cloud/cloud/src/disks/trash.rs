@@ -1,7 +1,9 @@
-//! The trash: removed images wait there until they have no clones and nobody has them open.
+//! The trash: removed images wait there until they have no clones and no foreign snapshots, and nobody
+//! has them open.
 //!
 //! Only the cloud's own entries are touched. Their names end with [`DELETED`].
 
+use super::foreign_snapshots::is_foreign;
 use super::{At, CLONE_SNAP, DELETED, Fail, open_pool, remove_snap, with};
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory, names};
@@ -10,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::rbd::snap_ns;
 use types::{Errno, PoolId};
 
-/// The images of one cluster's trash that had clones when they were last looked at. A sweep passes them over,
-/// until it removes one of their clones. Clones of this value show the same.
+/// The images of one cluster's trash that had clones or foreign snapshots when they were last looked at. A
+/// sweep passes them over, until it removes one of their clones. Clones of this value show the same.
 #[derive(Clone, Default)]
 pub struct Parents(Arc<Mutex<BTreeSet<(PoolId, String)>>>);
 
@@ -48,7 +50,7 @@ pub async fn sweep<R: Host>(rados: R, pool: &str, parents: &Parents) -> Result<(
 
         for (id, entry) in entries {
             let Some(name) = entry.name.strip_suffix(DELETED) else { continue };
-            // (Cinder may have put it there for some time.)
+            // A disk's former content is kept for some time, and Cinder may have deferred a deletion, too.
             if entry.deferment_end_time > entry.deletion_time.max(pool.rados.now()) {
                 continue;
             }
@@ -80,7 +82,7 @@ async fn is_trashed<R: Host>(pool: &Pool<R>, id: &str) -> Result<bool, Fail> {
     }
 }
 
-/// Removes one image; false while it has clones, or if it is restored.
+/// Removes one image; false while it has clones or foreign snapshots, or if it is restored.
 async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str, parents: &Parents) -> Result<bool, Fail> {
     if !is_trashed(pool, id).await? {
         return Ok(false);
@@ -125,12 +127,13 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str, parents: &Parents)
     Ok(true)
 }
 
-/// Removes the snapshots that have no clones; true when none is in the way of the image's removal.
+/// Removes the cloud's snapshots that have no clones; true when none is in the way of the image's removal.
 async fn strip<R: Host>(image: &Image<R>, name: &str) -> Result<bool, Fail> {
     let mut is_bare = true;
     for snap in image.snaps().await.at(name)? {
         let info = &snap.info;
-        if info.child_count > 0 || !image.old_clones(info.id).await.at(name)?.is_empty() {
+        let has_clones = info.child_count > 0 || !image.old_clones(info.id).await.at(name)?.is_empty();
+        if has_clones || is_foreign(image, name, info).await.at(name)? {
             is_bare = false;
             continue;
         }

@@ -147,7 +147,7 @@ impl World {
             JobSpec::Disks(DiskJob::Make(disks)) => {
                 disks.iter().filter(|d| d.anew).for_each(|d| remove(&d.name))
             }
-            JobSpec::Disks(DiskJob::Config { name, .. }) => remove(name),
+            JobSpec::Disks(DiskJob::Config { name, .. } | DiskJob::Retire { name }) => remove(name),
             JobSpec::Disks(DiskJob::Remove(names)) => names.iter().for_each(remove),
             JobSpec::Disks(DiskJob::Grow { name, .. }) => {
                 ledger.snapshots(&own(name)).entry(BEFORE_RESIZE.into()).or_insert((now, None));
@@ -166,6 +166,12 @@ impl World {
                 let server = self.state().and_then(|state| state.compute.servers.get(id_in(name)));
                 if !ledger.keeps_snapshots || server.is_none_or(|s| s.vm_state == VmState::Resized) {
                     ledger.snapshots(&own(name)).remove(BEFORE_RESIZE);
+                }
+            }
+            JobSpec::Disks(DiskJob::Snapshot(job)) if job.stage == volume::SnapshotStage::Take => {
+                for (at, snapshot) in &job.images {
+                    let job = volume::VolumeJob::Snapshot { volume: at.clone(), snapshot: snapshot.clone() };
+                    self.check_volume_job(&mut ledger, &job, &open, now);
                 }
             }
             JobSpec::Volume(job) => self.check_volume_job(&mut ledger, job, &open, now),

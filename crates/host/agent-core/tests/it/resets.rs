@@ -100,6 +100,18 @@ fn a_revert_undoes_the_last_resize_and_no_earlier_move() {
 }
 
 #[test]
+fn a_revert_keeps_the_writes_to_a_disk_that_has_not_grown() {
+    let (mut w, id) = running(9);
+    let more_memory = flavor(&mut w, 512, 0, 0);
+
+    for action in [json!({"migrate": null}), resize(&more_memory)] {
+        complete(&mut w, &id, action, "VERIFY_RESIZE");
+        complete(&mut w, &id, json!({"revertResize": null}), "ACTIVE");
+    }
+    assert_eq!(w.rollbacks, 0);
+}
+
+#[test]
 fn a_guest_does_not_start_on_half_a_rollback() {
     let (mut w, id) = running(2);
     complete(&mut w, &id, resize("large"), "VERIFY_RESIZE");

@@ -744,12 +744,14 @@ impl World {
             DiskJob::GoBack { name, .. } | DiskJob::Forget { name } => {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{name}: no such disk")).1 = false;
             }
-            DiskJob::AwaitClosed { .. } => {}
+            DiskJob::Retire { name } => drop(self.disks.remove(name)),
+            DiskJob::AwaitClosed { .. } | DiskJob::Verify { .. } => {}
             DiskJob::Snapshot(snapshot) => {
                 let is_for_clone = matches!(snapshot.stage, SnapshotStage::Take | SnapshotStage::Remove);
                 assert!(is_for_clone, "no server here is rolled back: {job:?}");
                 for (disk, _) in &snapshot.images {
-                    assert!(self.disks.contains_key(&disk.image), "{disk}: no such disk");
+                    let is_volume = disk.image.starts_with("volume-");
+                    assert!(is_volume || self.disks.contains_key(&disk.image), "{disk}: no such disk");
                 }
             }
             DiskJob::Fence(images) => self.fence_clients(images),

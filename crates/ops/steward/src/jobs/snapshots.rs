@@ -290,7 +290,8 @@ impl Series {
         });
         for copy in self.expired(images.chain(snapshots), usize::MAX) {
             rotation.note_removal(match copy {
-                ServerCopy::Image(image) => remove_image(api, image, &project).await,
+                // The cloud deletes the snapshots of volumes that it consists of.
+                ServerCopy::Image(image) => api.delete(&image.id).await.map_err(Into::into),
                 ServerCopy::Snapshot(snapshot) => remove_snapshot(api, &id, snapshot).await,
             });
         }
@@ -306,26 +307,6 @@ enum ServerCopy<'a> {
 async fn remove_snapshot(api: &Api, server: &IdOf<Server>, id: &IdOf<ServerSnapshot>) -> anyhow::Result<()> {
     api.delete_server_snapshot(server, id).await?;
     await_snapshot(api, server, id).await
-}
-
-/// Removes a server's image, with the snapshots of volumes that it consists of.
-async fn remove_image(api: &Api, image: &Image, project: &IdOf<Project>) -> anyhow::Result<()> {
-    api.delete(&image.id).await?;
-
-    let mut result = Ok(());
-    for id in image.snapshots().iter().filter(|id| is_id(id)) {
-        // The project can write any id into its image, and only its own snapshots may go.
-        let is_own =
-            api.show(id).await.is_ok_and(|snapshot| snapshot.project.as_deref() == Some(project.as_str()));
-        if is_own {
-            result = result.and(api.delete(id).await);
-        }
-    }
-    Ok(result?)
-}
-
-fn is_id(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
 }
 
 pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {

@@ -126,8 +126,8 @@ impl Meeting {
         } else if let Some(backup) = state.volume.backups.get(id) {
             storage.head(id).filter(|_| backup.status == CopyStatus::Available)
         } else if let Some(image) = state.image.images.get(id).filter(|i| i.status == image::Status::Active) {
-            match cloud_image::of_servers::snapshots(image).next() {
-                Some(snapshot) => self.copied(&snapshot),
+            match image.snapshots().first() {
+                Some(snapshot) => self.copied(snapshot),
                 None => storage.head(id),
             }
         } else {

@@ -127,10 +127,11 @@ pub fn of_action(action: Action) -> Vec<(Disk, Script)> {
             on(&[Own], Nothing, &[&resize, &server_action(r#"{"revertResize":null}"#)])
         }
         Action::DeleteSnapshot => [
+            on(&[VolumeWithSnapshot], Nothing, &["DELETE /volume/v3/snapshots/$snap"]),
             on(
-                &[VolumeWithSnapshot, RootVolumeWithSnapshot],
+                &[RootVolumeWithSnapshot],
                 Nothing,
-                &["DELETE /volume/v3/snapshots/$snap"],
+                &[r#"POST /volume/v3/snapshots/$snap/action {"os-force_delete":{}}"#],
             ),
             on(&[RootVolumeWithSnapshot], Nothing, &["DELETE /compute/servers/$owner/snapshots/$point"]),
         ]

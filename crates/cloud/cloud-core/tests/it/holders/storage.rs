@@ -180,6 +180,8 @@ impl Storage {
                 }
             }
             DiskJob::Remove(names) => self.images.retain(|name, _| !names.contains(name)),
+            DiskJob::Retire { name } => drop(self.images.remove(name)),
+            DiskJob::Verify { images } => images.iter().try_for_each(|at| self.head(&at.image).map(drop))?,
             DiskJob::Grow { name, .. } => self.take_snapshot(name, BEFORE_RESIZE)?,
             DiskJob::GoBack { name, .. } => self.roll_back(name, BEFORE_RESIZE)?,
             DiskJob::Forget { name } => self.remove_snapshot(name, BEFORE_RESIZE),

@@ -106,7 +106,7 @@ impl Scenario {
 
         for (id, swap, ephemeral) in FLAVORS {
             let flavor = json!({
-                "id": id, "name": id, "vcpus": 1, "ram": 256, "disk": 1, "swap": swap,
+                "id": id, "name": id, "vcpus": 1, "ram": 256, "disk": ephemeral.max(1), "swap": swap,
                 "OS-FLV-EXT-DATA:ephemeral": ephemeral,
             });
             run.w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": flavor}));
@@ -216,7 +216,14 @@ impl Scenario {
         let answer = match name {
             "create" => self.create(),
             "resize" => self.resize(),
-            "revertResize" => self.server_action(Some(Loss::Since(self.resized_at)), json!({name: null})),
+            "revertResize" => {
+                // Only a disk that must shrink or go may lose writes.
+                let is_larger = |s: &Server| {
+                    s.old_size.as_ref().is_some_and(|old| old.ephemeral_gib < s.size.ephemeral_gib)
+                };
+                let loss = self.record().is_some_and(is_larger).then_some(Loss::Since(self.resized_at));
+                self.server_action(loss, json!({name: null}))
+            }
             "rebuild" => self.server_action(content, json!({name: {"imageRef": image}})),
             "forceDelete" => self.server_action(Some(Loss::Server), json!({name: null})),
             "reboot" => self.server_action(None, json!({name: {"type": "HARD"}})),
