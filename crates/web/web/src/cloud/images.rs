@@ -34,7 +34,10 @@ pub static IMAGES: Resource = Resource {
     ],
     create: "Upload image",
     empty: "No images yet. Take one from the catalog or from a URL, or upload one.",
-    operations: &[Operation::delete("No more servers or volumes can be made of it. This cannot be undone.")],
+    operations: &[Operation::delete(
+        "No more servers or volumes can be made of it. The snapshots of volumes that were taken for it are \
+         deleted, too. This cannot be undone.",
+    )],
 };
 
 impl Item for Image {

@@ -37,6 +37,11 @@ pub trait Item {
         Box::pin(async { self.row() })
     }
 
+    /// What its deletion does to other items.
+    fn deletion_effects<'a>(&'a self, _: &'a Session) -> LocalFuture<'a, Vec<Cell>> {
+        Box::pin(async { Vec::new() })
+    }
+
     /// False for an item that the API shows to the session, but that is not for its project.
     fn is_listed(&self, _: &Session) -> bool {
         true

@@ -25,6 +25,7 @@ mod refusals;
 mod resource;
 mod search;
 mod server_clone;
+mod server_deletion;
 mod server_disks;
 mod server_forms;
 mod server_hardware;

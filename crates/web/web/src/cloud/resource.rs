@@ -279,7 +279,13 @@ impl Resource {
         let title = if label.contains(' ') { label.to_owned() } else { format!("{label} {title}") };
         let page = Page::new(title).under(list, list_url);
         if !visit.is_post() {
-            let names = items.iter().map(|item| Cell::text(item.name())).collect();
+            let mut names = Vec::new();
+            for item in &items {
+                names.push(Cell::text(item.name()));
+                if operation.action.is_none() {
+                    names.extend(item.deletion_effects(s).await);
+                }
+            }
             let form = Form::new(visit, operation.label, []).confirm(operation.warning, names).cancel(back);
             return Ok(page.with(if operation.is_danger { form.danger() } else { form }).into());
         }

@@ -2,9 +2,10 @@
 
 use super::item::{Calls, Item, badge, name_or_id};
 use super::resource::{Listing, Operation, Outcome, Resource, no_page};
+use super::server_deletion;
 use super::session::Session;
 use crate::format::in_words;
-use crate::{Cell, Column, Row, Table, Tone, Visit};
+use crate::{Cell, Column, LocalFuture, Row, Table, Tone, Visit};
 use cloud_api::compute::actions::RebootType;
 use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_client::ServerAction;
@@ -66,9 +67,9 @@ const CONFIRM: Operation = action(
 const REVERT: Operation = discarding(action(
     "revert",
     "Revert resize",
-    "The old flavor comes back. Unless the server grew without a restart, its local disks go back to the \
-     moment of the resize: all that was written to them since is lost. So is a PCI drive that only the new \
-     flavor has. Volumes keep their data.",
+    "The old flavor comes back. A local disk that the resize has grown goes back to the moment of the \
+     resize, and one that it has added is removed: for a week, an operator can recover what they had. The \
+     other disks keep their data. A PCI drive that only the new flavor has is given up.",
     ServerAction::RevertResize,
 ));
 const MIGRATE: Operation = action(
@@ -78,8 +79,9 @@ const MIGRATE: Operation = action(
     ServerAction::LiveMigrate { host: None },
 );
 const DELETE: Operation = Operation::delete(
-    "Its local disks, its snapshots and the volumes that were made with it are deleted, with all their data. \
-     So are the keys in its TPM, and it gives up its PCI drives. Its backups stay. This cannot be undone.",
+    "Its local disks and its snapshots are deleted, with all their data. So are the keys in its TPM and the \
+     ports that were made with it, and it gives up its PCI drives. Its images, backups and floating IPs \
+     stay, and so do ports that were imported or made separately. This cannot be undone.",
 );
 
 /// The operations in the list of all projects' servers.
@@ -146,6 +148,10 @@ impl Item for Server {
             &self.id,
             [SERVERS.link(self), server_status(self), addresses(self), flavor, tags(self), created],
         )
+    }
+
+    fn deletion_effects<'a>(&'a self, s: &'a Session) -> LocalFuture<'a, Vec<Cell>> {
+        Box::pin(server_deletion::effects(s, self))
     }
 
     fn failure(&self) -> Option<&str> {
