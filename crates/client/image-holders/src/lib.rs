@@ -227,10 +227,8 @@ impl Action {
             Action::DeleteSnapshot if holder.is_recorded() => Wait,
             Action::UnmanageSnapshot if holder.is_recorded() => Refuse,
             Action::DeleteSnapshot | Action::UnmanageSnapshot => Proceed,
-            Action::TrashStray => match holder {
-                MirrorCopy => Proceed,
-                _ => Refuse,
-            },
+            // The other site's cloud may have a record of a mirrored image.
+            Action::TrashStray => Refuse,
         }
     }
 }
