@@ -73,7 +73,8 @@ class Steward:
         for name in ["lost", "replaced"]:
             loligo(f"rbd create disks/{name} --size 8M")
             write(f"disks/{name}", 3)
-        STORE.backup("create storage rbd:disks/lost rbd:disks/replaced")
+        others = [f"except:pool:{pool}" for pool in self.site.cluster.query("osd pool ls")]
+        STORE.backup("create storage rbd:disks/lost rbd:disks/replaced", *others)
 
         for name in ["lost", "replaced"]:
             loligo(f"rbd snap purge disks/{name}")

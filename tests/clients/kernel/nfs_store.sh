@@ -60,6 +60,7 @@ expect_fail 1 'cannot write below /tmp' backup store add hidden --url /link/stor
 guest 'test ! -e /tmp/new'
 
 say "a new folder on a local disk"
+guest 'mkdir /local'
 backup store add disk --url /local/backups --key-file /tmp/key
 same "$(guest 'stat -c "%u %a" /local/backups /local/backups/config' | xargs)" "$CEPH_UID 700 $CEPH_UID 600"
 say ok

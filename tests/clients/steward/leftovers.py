@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 
 from o_http import IMAGES, Cloud, openrc, same
-from stewards import T, ceph, loligo, run, say
+from stewards import T, ceph, loligo, run, run_on_schedule, say
 
 OWN = os.environ["OWN"]
 SERVERS = "/compute/v2.1/servers"
@@ -69,8 +69,7 @@ def an_interrupted_runs_image_goes_to_the_servers_project():
     loligo("schedule", "run", "snaps")
     same(owners(), [cloud.project])
 
-    await_next_second()
-    loligo("schedule", "run", "snaps")
+    assert run_on_schedule("snaps")["is_ok"]
     cloud.until("image", orphan["id"], "gone")
     loligo("schedule", "remove", "snaps")
 

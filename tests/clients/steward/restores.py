@@ -20,7 +20,7 @@ from pathlib import Path
 import rados
 from o_http import openrc
 from rbd import Image
-from stewards import LOLIGO, T, loligo, run, say, until
+from stewards import LOLIGO, T, loligo, make_due, run, runs, say, until
 
 from harness.lockstep import Lockstep, pause, paused, pid_of
 from harness.process import kill
@@ -720,12 +720,11 @@ def snapshot_retention():
         assert content("r/disk") == head
 
     loligo("schedule", "add", "snaps", "snapshot", "rbd:r/disk", "--when", "every 5000w", "--keep", "last=2")
+    until("the steward knows the schedule", lambda: runs("snaps"))
     with Lockstep(pid_of(OWN, "osd.0"), pid_of(OWN, "steward")) as steps:
-        waiting = subprocess.Popen([LOLIGO, "schedule", "run", "snaps"])
+        make_due("snaps")
         steps.until("the oldest snapshot is gone", lambda: old[0] not in snapshots())
         kill(steps.client)
-    waiting.kill()
-    waiting.wait()
     assert old[-2] in snapshots()
     check_whole()
 

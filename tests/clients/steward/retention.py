@@ -3,7 +3,7 @@
 import json
 
 import cephfs
-from stewards import loligo, say, until
+from stewards import loligo, run_on_schedule, say, until
 
 LIMIT = 10
 
@@ -49,7 +49,9 @@ fs.mount()
 
 say("a full folder is pruned, and gets its snapshot")
 others = full_folder("pruned", 9, "--keep", "last=2")
-loligo("schedule", "run", "pruned")
+loligo("schedule", "run", "pruned", code=1)
+assert set(old_names("pruned", 9)) < folder_snapshots("/pruned"), "a run by hand has removed scheduled snapshots"
+assert run_on_schedule("pruned")["is_ok"]
 left = folder_snapshots("/pruned")
 assert len(left - others) == 2, left
 assert left & set(old_names("pruned", 9)) == {old_names("pruned", 9)[-1]}, left
@@ -62,29 +64,30 @@ for snapshot in days.values():
     fs.mkdir(f"/rules/.snap/{snapshot}", 0o755)
 loligo("ceph", "fs", "snap-schedule", "add", "/rules", "5000w")
 loligo("ceph", "fs", "snap-schedule", "retention", "add", "/rules", "1h2d1w")
-[name] = [name for name in json.loads(loligo("schedule", "list", "--json"))["schedules"] if name.startswith("fs:")]
-loligo("schedule", "run", name)
+loligo("ceph", "fs", "snap-schedule", "add", "/rules", "1m")
+until("a scheduled run has pruned", lambda: len(folder_snapshots("/rules") & set(days.values())) <= 3, seconds=120)
+loligo("ceph", "fs", "snap-schedule", "deactivate", "/rules")
 left = folder_snapshots("/rules")
 # The hour keeps the new snapshot, the days keep the 8th and the 7th, and the week keeps the Sunday before them.
 assert [day for day, snapshot in days.items() if snapshot in left] == [5, 7, 8], left
 
 say("without a retention, one place stays free")
 others = full_folder("all", 8)
-loligo("schedule", "run", "all")
+assert run_on_schedule("all")["is_ok"]
 left = folder_snapshots("/all")
 assert left & set(old_names("all", 8)) == set(old_names("all", 8)[2:]), left
 assert len(left) == LIMIT - 1, left
 
 say("other snapshots do not push a schedule out")
 full_folder("crowded", 3)
-loligo("schedule", "run", "crowded", code=1)
+assert not run_on_schedule("crowded")["is_ok"]
 assert len(folder_snapshots("/crowded")) == LIMIT
 
 say("a limit of 0 stops new snapshots, and removes none")
 loligo("ceph", "config", "set", "mds", "mds_max_snaps_per_dir", "0")
 until("the MDS has the limit", lambda: int(mds_limit()["mds_max_snaps_per_dir"]) == 0)
 before = folder_snapshots("/crowded")
-loligo("schedule", "run", "crowded", code=1)
+assert not run_on_schedule("crowded")["is_ok"]
 assert folder_snapshots("/crowded") == before
 fs.shutdown()
 
@@ -97,6 +100,6 @@ for name in old:
 loligo("rbd", "snap", "protect", f"p/disk@{old[0]}")
 loligo("rbd", "snap", "limit", "set", "--limit", "4", "p/disk")
 add_schedule("disk", "rbd:p/disk", "--keep", "last=1")
-loligo("schedule", "run", "disk", code=1)
+assert not run_on_schedule("disk")["is_ok"]
 assert image_snapshots() & set(old) == {old[0]}, image_snapshots()
 assert len(image_snapshots()) == 2, image_snapshots()

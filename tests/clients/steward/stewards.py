@@ -45,6 +45,23 @@ def runs(name):
     return json.loads(loligo("schedule", "list", "--json"))["runs"].get(name)
 
 
+def make_due(name: str) -> int:
+    """Moves a schedule's only run to a moment from now, and gives that instant."""
+    until("the steward knows the schedule", lambda: runs(name))
+    key = f"steward/schedules/{name}"
+    instant = int(time.time()) + 2
+    when = time.strftime("every 5000w from %Y-%m-%dT%H:%M:%SZ", time.gmtime(instant))
+    schedule = json.loads(ceph("config-key", "dump", key)[key])
+    loligo("ceph", "config-key", "set", key, json.dumps(schedule | {"when": when}))
+    return instant
+
+
+def run_on_schedule(name: str) -> dict:
+    """Gives the outcome of a scheduled run. Unlike a run by hand, that applies the whole retention."""
+    instant = make_due(name)
+    return until("the scheduled run", lambda: (last := runs(name)["last"]) and last[0] == instant and last[1])
+
+
 def leader():
     lease = ceph("config-key", "dump", "steward/lease")
     return lease and json.loads(lease["steward/lease"])["holder"]

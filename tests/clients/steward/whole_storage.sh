@@ -22,7 +22,7 @@ head -c 3M /dev/urandom >"$T/disk"
 say "a schedule finds a bucket that is made after it"
 "$LOLIGO" backup store add here "${store[@]}"
 expect_fail 1 'storage is for backups' "$LOLIGO" schedule add hourly snapshot storage --when hourly
-"$LOLIGO" schedule add nightly backup storage pool:disks --store here --when "monthly 1 02:30"
+"$LOLIGO" schedule add nightly backup storage --store here --when "monthly 1 02:30"
 as_ann "s3.create_bucket(Bucket='photos'); s3.put_object(Bucket='photos', Key='one', Body=b'a photo')"
 "$LOLIGO" schedule run nightly
 share=$("$LOLIGO" ceph fs subvolume getpath cephfs share)

@@ -85,6 +85,7 @@ same "$(cloud compute service list --service nova-compute -f value -c State | xa
 same "$(jq -r .public "$OWN/cloud.json")" "$PUBLIC" "the external network"
 "$LOLIGO" cloud backend check --dir "$OWN"
 "$DATA" show "$OWN" | diff before -
+"$LOLIGO" steward resume
 has_backup() { "$DATA" has-backup "$OWN" often 2>/dev/null; }
 wait_until $((130 * PATIENCE)) "the schedule runs by itself" has_backup
 "$LOLIGO" schedule remove often

@@ -130,5 +130,6 @@ def drill(lab, files):
         assert guest(read) == sums[guest.id]
     print(f"  {time.monotonic() - began:5.1f} s  from bare hosts until the guests have their files", flush=True)
     cloud.admin("loligo backup check", "agree")
+    cloud.admin("loligo steward resume", "counts as gone")
     ann = {"name": "ann", "password": "her password", "domain": {"id": "default"}}
     cloud.api("POST", "/identity/v3/auth/tokens", {"auth": {"identity": {"methods": ["password"], "password": {"user": ann}}}})

@@ -64,6 +64,7 @@ def story(lab):
     write(WORK / "proxy.conf", f'Listen 10.77.0.254\nPort 3128\nBasicAuth ops {PASSWORD}\nLogFile "{WORK}/proxy.log"\n')
     proxy = subprocess.Popen(["tinyproxy", "-d", "-c", WORK / "proxy.conf"])
     [host] = lab.add("ceph1")
+    host("mkdir /srv/backups")
     for name, text in {"webhook": inbox.webhook, "inbox.pem": (WORK / "ca.pem").read_text(), "proxy-password": PASSWORD}.items():
         write(host.root / "root/my-cluster" / name, text)
     spread_over_osds(host, size=1)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness.alert_receivers import Alertmanager, Mock, paste
-from harness.backups import NEVER, Store
+from harness.backups import NEVER, Store, write_noise
 from harness.cluster import loligo, loligo_refuses
 from harness.wait import wait_for, wait_until
 
@@ -179,10 +179,37 @@ def test_a_run_by_hand_leaves_the_scheduled_backup(store):
     loligo(add, "--when", f"every 5000w from {instant}")
     wait_for("the scheduled backup", times, [instant])
 
+    # The backup stays a scheduled one although the schedule gets another time.
+    loligo(add, *NEVER)
     assert loligo("schedule run once").startswith("1 backup made, 0 removed")
     assert loligo("schedule run once").startswith("1 backup made, 1 removed")
     assert len(times()) == 2
     assert times()[0] == instant
+
+    loligo("schedule add once backup rbd:p/disk --store nfs --keep daily=1", *NEVER)
+    assert loligo("schedule run once").startswith("1 backup made, 0 removed")
+
+
+def test_retention_keeps_a_whole_backup_in_place_of_a_damaged_one(store):
+    loligo("rbd create --size 8M p/disk")
+    loligo("schedule add nightly backup rbd:p/disk --store nfs --keep last=2", *NEVER)
+    loligo("schedule run nightly")
+    whole = store.newest()
+
+    write_noise("p/disk")
+    loligo("schedule run nightly")
+    store.packs()[-1].unlink()
+
+    write_noise("p/disk")
+    loligo_refuses(1, "have lost data", "schedule run nightly")
+    assert whole in [backup["id"] for backup in store.backups()]
+
+
+def test_a_store_is_not_created_below_a_missing_folder(cluster, tmp_path):
+    mistyped = Store(tmp_path / "nsa/backups", tmp_path / "key")
+    mistyped.refuses("nsa does not exist", "store add nas")
+    assert not mistyped.folder.parent.exists()
+    assert not mistyped.key.exists()
 
 
 def test_a_store_is_verified_by_default_and_warns_when_that_is_overdue_or_finds_damage(cluster, mock, store):

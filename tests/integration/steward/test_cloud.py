@@ -15,6 +15,7 @@ from harness.cluster import loligo, loligo_refuses, read_exports
 from harness.process import run_bytes
 from harness.wait import wait_for
 
+NETWORK = "/network/v2.0"
 AGENT = {"hw_qemu_guest_agent": "yes"}
 
 
@@ -106,6 +107,7 @@ def test_a_single_backup_takes_a_name(ann, name):
 
 
 def test_a_schedule_saves_the_whole_cloud_with_its_records(admin, web, data):
+    loligo("rbd create -s 1M volumes/not-the-clouds")
     add_schedule("backup", "cloud", "--store", "here")
     loligo("schedule run all")
     summary = loligo("schedule run all")
@@ -115,6 +117,7 @@ def test_a_schedule_saves_the_whole_cloud_with_its_records(admin, web, data):
     # An attached volume is saved with its server.
     assert len(backups(f"server:{web}")) == 1
     assert backups(data) == []
+    assert [saved["item"] for saved in backups("rbd:")] == ["rbd:volumes/not-the-clouds"]
 
     # An administrator gets the records only in a sealed form.
     assert b"loligo cloud backup" not in admin.ok("GET", "/compute/operator/records")
@@ -141,6 +144,48 @@ def test_a_deleted_server_comes_back(ann, web, data, name):
     root, second = ann.images_of(again)
     assert_has(root, 1)
     assert_has(second, 2)
+
+
+def test_an_administrators_restore_returns_a_server_to_its_project(admin, ann, web, data):
+    admin.await_steward()
+    backup = admin.save(f"server:{web}", "here")
+    users = admin.ok("GET", "/identity/v3/users")["users"]
+    ann.ok("DELETE", f"{SERVERS}/{web}")
+    ann.until("server", web, "gone")
+
+    restore = admin.restore(backup, "new", stopped=True)
+    assert (restore["project_id"], restore["left_out"]) == (ann.project, [])
+    assert ann.find("server", restore["item_id"])["name"] == "web"
+
+    twin = loligo("backup restore", backup, "--disk", "vdb", "--new", admin.write_openrc(Path("openrc"))).split()[1]
+    assert ann.find("volume", twin)["status"] == "available"
+    assert admin.ok("GET", "/identity/v3/users")["users"] == users
+
+
+def test_a_dry_run_ends_as_the_restore_does_and_no_server_lacks_its_card(admin, ann, web):
+    def limit_servers(count):
+        admin.ok("PUT", f"/compute/v2.1/os-quota-sets/{ann.project}", {"quota_set": {"instances": count}})
+
+    loligo("backup create", f"server:{web}")
+    as_new = ["backup restore", backups(web)[0]["id"], "--stopped", "--new", ann.write_openrc(Path("annrc"))]
+    limit_servers(1)
+    loligo_refuses(1, "quota of instances is 1", *as_new, "--dry-run")
+
+    [port] = ann.ok("GET", f"{NETWORK}/ports?device_id={web}")["ports"]
+    ann.ok("DELETE", f"{SERVERS}/{web}")
+    ann.until("server", web, "gone")
+    loligo(*as_new, "--dry-run")
+
+    ann.ok("DELETE", f"{NETWORK}/networks/{port['network_id']}")
+    for flags in ["--dry-run"], []:
+        loligo_refuses(1, "name one with --network", *as_new, *flags)
+    assert [volume["name"] for volume in ann.all("volume")] == ["data"]
+
+    other = ann.ok("POST", f"{NETWORK}/networks", {"network": {"name": "other"}})["network"]["id"]
+    ann.ok("POST", f"{NETWORK}/subnets", {"subnet": {"network_id": other, "cidr": "10.8.0.0/24", "ip_version": 4}})
+    for flags in ["--dry-run"], []:
+        loligo_refuses(1, f"the network_id of port {port['id']} is NOT restored", *as_new, "--network", "other", *flags)
+    assert list(ann.find("server", "web")["addresses"]) == ["other"]
 
 
 def test_a_volume_comes_back_as_a_new_one_and_in_place(ann, data):
@@ -175,6 +220,12 @@ def test_the_check_finds_and_mends_where_records_and_pools_differ(ann, data):
     found = loligo_refuses(1, "on 3 things", "backup check")
     for wanted in lost, f"volumes/{stray}", snapshot:
         assert wanted in found
+
+    # The cloud of the other site may use its copy.
+    loligo("rbd mirror pool enable volumes image")
+    loligo("rbd mirror image enable", f"volumes/{stray}", "snapshot")
+    loligo_refuses(1, "is mirrored", "backup check --mend")
+    loligo("rbd mirror image disable", f"volumes/{stray}")
 
     loligo("backup check --mend")
     assert "agree" in loligo("backup check")

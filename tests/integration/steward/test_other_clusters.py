@@ -99,6 +99,18 @@ def test_a_volume_of_another_cluster_is_saved_and_comes_back_in_each_way(own_clu
     # A restore of everything leaves the other cluster's disks alone.
     site.other.up()
     site.own.down()
+
+    # `deploy apply` runs this command, and starts the cloud only if it succeeds.
+    deployed = own_cluster()
+    deployed.up(SMALL)
+    entries = deployed.dir / "entries.json"
+    store = {"url": str(site.store.folder), "key": site.store.key.read_text().strip()}
+    entries.write_text(json.dumps({"steward/stores/here": json.dumps(store)}))
+    loligo_refuses(1, "would write to them", "steward restore", entries, "here")
+    loligo("steward resume")
+    loligo("steward restore", entries, "here")
+    deployed.down()
+
     new = own_cluster()
     source = ["--restore-from", site.store.folder, "--key-file", site.store.key, "--use-other-clusters"]
     restore = json.loads(new.up(SMALL, "--fake-hypervisor", "--json", *source))["restore"]

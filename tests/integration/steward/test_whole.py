@@ -425,6 +425,7 @@ def test_a_cluster_with_a_master_key_of_its_own_gets_its_mds_later_and_deletes_n
 
     loligo("schedule add nightly backup bucket:vault --keep last=1", *MONTHLY)
     new.up("--steward")
+    loligo("steward resume")
     assert "0 removed" in loligo("schedule run nightly")
     assert "1 removed" in loligo("schedule run nightly")
     assert [entry for entry in store.backups() if entry["cluster"] == former[0]["cluster"]] == former

@@ -163,6 +163,9 @@ pub struct NewRestore {
     /// The new server is not started.
     #[serde(default)]
     pub stopped: bool,
+    /// The id or name of the network for the new server's cards whose saved network cannot be used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<String>,
 }
 
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use rustix::fs::{Access, access};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
@@ -70,7 +70,6 @@ impl User {
 
         // On a local disk the parent may be root's alone.
         if is_denied(&self.run(|| make_folder(root))) && !root.exists() {
-            fs::create_dir_all(root.parent().unwrap_or(root))?;
             make_folder(root)?;
             chown(root, Some(self.uid), Some(self.groups[0]))?;
         }

@@ -24,6 +24,11 @@ pub trait Entry: Serialize + DeserializeOwned {
         None
     }
 
+    /// The same for release 0.6, and level 6.
+    fn field_of_level_6(&self) -> Option<&'static str> {
+        None
+    }
+
     /// The key of the one with this name.
     fn key(name: &str) -> String {
         format!("{}{}/{name}", keys::PREFIX, Self::TABLE)

@@ -9,6 +9,8 @@ pub struct Policy {
     pub counting: Counting,
     pub when: Calendar,
     pub zone: TimeZone,
+    /// Set in a run by hand: the time of the first such run since the last scheduled one.
+    pub by_hand_since: Option<i64>,
 }
 
 impl Policy {
@@ -22,9 +24,20 @@ impl Policy {
         &keep(times) | &keep(&self.scheduled(times))
     }
 
+    /// False for what this run leaves to the next scheduled one, although the rules do not keep it.
+    ///
+    /// A run by hand often follows a mishap, and may have saved the damage. So it only enforces the rule
+    /// `last`, and only among the latest runs by hand.
+    pub fn may_remove(&self, time: i64) -> bool {
+        self.by_hand_since.is_none_or(|since| self.keep.last > 0 && time >= since && !self.is_scheduled(time))
+    }
+
+    fn is_scheduled(&self, time: i64) -> bool {
+        self.when.next_after(time.saturating_sub(1), &self.zone) == time
+    }
+
     fn scheduled(&self, times: &BTreeSet<i64>) -> BTreeSet<i64> {
-        let is_scheduled = |time: &i64| self.when.next_after(time.saturating_sub(1), &self.zone) == *time;
-        times.iter().copied().filter(is_scheduled).collect()
+        times.iter().copied().filter(|time| self.is_scheduled(*time)).collect()
     }
 
     /// The oldest time that the rules reach back to, among these scheduled runs. While a rule has room for
@@ -42,18 +55,43 @@ impl Policy {
 ///
 /// An item that is still selected has a count of its own, so its failures cost it nothing. The others go with
 /// their runs, but each one's last backup stays for as long as the rules reach back: nothing can replace it.
+///
+/// The backups at the positions `damaged` expire like the others, but never take the place of a whole one.
 pub fn expired_backups<I: Ord>(
     backups: &[(I, i64)],
+    damaged: &BTreeSet<usize>,
     policy: &Policy,
     now: i64,
     is_selected: impl Fn(&I) -> bool,
 ) -> Vec<usize> {
+    let whole = backups.iter().enumerate().filter(|(n, _)| !damaged.contains(n)).map(|(_, backup)| backup);
+    let kept_of_whole = kept_times(whole, policy, now, &is_selected);
+    let kept_of_all = kept_times(backups.iter(), policy, now, &is_selected);
+
+    let mut expired = Vec::new();
+    for (n, (item, time)) in backups.iter().enumerate() {
+        let kept = if damaged.contains(&n) { &kept_of_all } else { &kept_of_whole };
+        if !kept[item].contains(time) && policy.may_remove(*time) {
+            expired.push(n);
+        }
+    }
+    expired
+}
+
+/// The times of each item's backups that the rules keep.
+fn kept_times<'a, I: Ord>(
+    backups: impl Iterator<Item = &'a (I, i64)>,
+    policy: &Policy,
+    now: i64,
+    is_selected: impl Fn(&I) -> bool,
+) -> BTreeMap<&'a I, BTreeSet<i64>> {
     let mut kept = BTreeMap::<&I, BTreeSet<i64>>::new();
+    let mut runs = BTreeSet::new();
     for (item, time) in backups {
         kept.entry(item).or_default().insert(*time);
+        runs.insert(*time);
     }
 
-    let runs = backups.iter().map(|(_, time)| *time).collect();
     let kept_runs = policy.kept(&runs, now);
     let horizon = policy.horizon(&runs, now);
     for (item, times) in &mut kept {
@@ -65,7 +103,7 @@ pub fn expired_backups<I: Ord>(
         }
     }
 
-    (0..backups.len()).filter(|n| !kept[&backups[*n].0].contains(&backups[*n].1)).collect()
+    kept
 }
 
 /// True for a snapshot that goes after an attempt to save the snapshot `taken`. Those of this store and
@@ -79,19 +117,55 @@ pub fn is_obsolete_snapshot(name: &str, prefix: &str, taken: &str, is_saved: boo
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_last_backup_of_what_was_deleted_stays_until_the_rules_have_passed_it() {
-        const HOUR: i64 = 3600;
-        let policy = Policy {
-            keep: "daily=2".parse().unwrap(),
+    const HOUR: i64 = 3600;
+
+    fn nightly(keep: &str) -> Policy {
+        Policy {
+            keep: keep.parse().unwrap(),
             counting: Counting::Overlapping,
             when: "daily 02:00".parse().unwrap(),
             zone: TimeZone::UTC,
-        };
+            by_hand_since: None,
+        }
+    }
+
+    /// The hours of one item's backups that expire. `damaged` has positions.
+    fn expired_hours(policy: &Policy, hours: &[i64], damaged: &[usize], is_selected: bool) -> Vec<i64> {
+        let backups = Vec::from_iter(hours.iter().map(|hour| ("item", hour * HOUR)));
+        let damaged = damaged.iter().copied().collect();
+        let expired = expired_backups(&backups, &damaged, policy, 100 * HOUR, |_| is_selected);
+        expired.into_iter().map(|n| hours[n]).collect()
+    }
+
+    #[test]
+    fn a_run_by_hand_removes_only_later_runs_by_hand_and_only_for_the_rule_last() {
+        let by_hand = |keep| Policy { by_hand_since: Some(30 * HOUR), ..nightly(keep) };
+        // The schedule has run at 3:00 before its time was changed.
+        let hours = [3, 27, 30, 31, 32];
+
+        assert_eq!(expired_hours(&by_hand("daily=1"), &hours, &[], true), [0; 0]);
+        assert_eq!(expired_hours(&by_hand("last=2"), &hours, &[], true), [30]);
+        assert_eq!(expired_hours(&nightly("last=2"), &hours, &[], true), [3, 27, 30]);
+    }
+
+    #[test]
+    fn a_damaged_backup_never_takes_the_place_of_a_whole_one() {
+        let hours = [2, 26, 50, 74];
+        for is_selected in [true, false] {
+            assert_eq!(expired_hours(&nightly("last=1"), &hours, &[], is_selected), [2, 26, 50]);
+            assert_eq!(expired_hours(&nightly("last=1"), &hours, &[2, 3], is_selected), [2, 50]);
+        }
+    }
+
+    #[test]
+    fn the_last_backup_of_what_was_deleted_stays_until_the_rules_have_passed_it() {
+        let policy = nightly("daily=2");
         let mut backups = vec![("kept", 2 * HOUR), ("kept", 14 * HOUR), ("deleted", 14 * HOUR)];
         let mut has_deleted_after = |hour: i64| {
             backups.push(("kept", hour * HOUR));
-            for n in expired_backups(&backups, &policy, hour * HOUR, |item| *item == "kept").into_iter().rev()
+            for n in expired_backups(&backups, &BTreeSet::new(), &policy, hour * HOUR, |item| *item == "kept")
+                .into_iter()
+                .rev()
             {
                 backups.remove(n);
             }
@@ -105,13 +179,7 @@ mod tests {
 
     #[test]
     fn a_run_on_request_stays_beside_that_nights_and_expires_with_it() {
-        const HOUR: i64 = 3600;
-        let policy = Policy {
-            keep: "daily=2".parse().unwrap(),
-            counting: Counting::Overlapping,
-            when: "daily 02:00".parse().unwrap(),
-            zone: TimeZone::UTC,
-        };
+        let policy = nightly("daily=2");
         let mut times = BTreeSet::new();
         let mut run = |hour: i64| {
             times.insert(hour * HOUR);

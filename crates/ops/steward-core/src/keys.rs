@@ -17,6 +17,8 @@ pub const SCRAPE: &str = "steward/scrape";
 /// A whole cloud was restored into this cluster, and its records may still list the former snapshots.
 /// Written from storage level 4 on.
 pub const RESTORED: &str = "steward/restored";
+/// The [`Pause`](crate::pause::Pause) of a restored cluster.
+pub const PAUSE: &str = "steward/pause";
 /// The monitors were rebuilt, and have not got the settings back. The value tells rebuilds apart.
 pub const REBUILT: &str = "steward/rebuilt";
 /// What the last restore of everything has left out, as a list of sentences. Written from storage level 5 on.

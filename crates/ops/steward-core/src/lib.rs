@@ -28,6 +28,7 @@ pub mod notice;
 pub mod on_request;
 mod origin;
 pub mod ownership;
+pub mod pause;
 mod rate;
 pub mod requests;
 pub mod restorable;

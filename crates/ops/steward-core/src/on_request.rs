@@ -46,7 +46,9 @@ pub fn stores(
     is_admin: bool,
 ) -> Vec<String> {
     let has_server = |name: &String| {
-        let own = settings.schedules.values().filter(|schedule| schedule.store.as_ref() == Some(name));
+        let active = settings.schedules.iter().filter(|(schedule, _)| !settings.is_schedule_paused(schedule));
+        let own =
+            active.map(|(_, schedule)| schedule).filter(|schedule| schedule.store.as_ref() == Some(name));
         own.filter(|schedule| schedule.job == Job::Backup)
             .flat_map(|schedule| &schedule.select)
             .any(&selects_server)

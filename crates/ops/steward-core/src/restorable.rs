@@ -33,8 +33,9 @@ const TABLES: [(&str, Validity); 11] = [
 ];
 
 /// The keys that are no entries. One that ends in a slash is a prefix.
-const OTHER_KEYS: [(&str, Validity); 11] = [
+const OTHER_KEYS: [(&str, Validity); 12] = [
     (keys::DEPLOYED, Validity::ThisCluster),
+    (keys::PAUSE, Validity::ThisCluster),
     (keys::LEASE, Validity::Now),
     (keys::STATE, Validity::Now),
     (keys::RUN, Validity::Now),

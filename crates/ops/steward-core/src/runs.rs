@@ -68,6 +68,9 @@ pub struct Runs {
     /// What the run that is under way waits for, such as a lock. Written from storage level 4 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
+    /// The first run by hand since the last scheduled run. Whatever is older counts as scheduled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by_hand_since: Option<i64>,
 }
 
 impl Runs {
@@ -85,6 +88,7 @@ impl Runs {
             removed,
             missed,
             waiting: None,
+            by_hand_since: None,
         }
     }
 
@@ -121,6 +125,13 @@ impl Runs {
 
         self.running = Some(at.or((request.is_some() && last != Some(now)).then_some(now))?);
         self.request = request.map(str::to_owned);
+
+        // A repetition is of the same kind as the run that it makes up for.
+        if at.is_some() {
+            self.by_hand_since = None;
+        } else if request != Some(REPETITION) {
+            self.by_hand_since.get_or_insert(now);
+        }
         self.running
     }
 
@@ -221,6 +232,25 @@ mod tests {
         assert_eq!(interrupt(3800), None);
         assert_eq!(interrupt(7200), Some(7200));
         assert_eq!(interrupt(7300), Some(7300));
+    }
+
+    #[test]
+    fn runs_by_hand_are_told_from_scheduled_runs_and_their_repetitions() {
+        let schedule = json!({"job": "verify", "when": "hourly", "store": "s"});
+        let schedule = serde_json::from_value::<Schedule>(schedule).unwrap();
+        let mut runs = Runs::new(0);
+        let mut interrupt = |now, request| {
+            runs.begin(&schedule, &TimeZone::UTC, now, request).unwrap();
+            runs.end(Outcome::failure(INTERRUPTED));
+            runs.by_hand_since
+        };
+
+        assert_eq!(interrupt(10, Some("a")), Some(10));
+        assert_eq!(interrupt(20, None), Some(10));
+        assert_eq!(interrupt(30, Some("b")), Some(10));
+        assert_eq!(interrupt(3600, None), None);
+        assert_eq!(interrupt(3610, None), None);
+        assert_eq!(interrupt(3620, Some("c")), Some(3620));
     }
 
     #[test]

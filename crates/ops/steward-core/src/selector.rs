@@ -8,9 +8,9 @@ use std::str::FromStr;
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(try_from = "String", into = "String")]
 pub enum Selector {
-    /// The records, and all servers, volumes, images, buckets and file systems.
+    /// The records, and all servers, volumes, images, buckets, file systems and other RBD images.
     Cloud,
-    /// The records, and all buckets and file systems. It needs no cloud.
+    /// The records, and all buckets, file systems and RBD images. It needs no cloud.
     Storage,
     /// The records of monitors and cloud.
     Records,
@@ -30,17 +30,36 @@ pub enum Selector {
     Fs(String, String),
     /// A bucket of S3, as `[TENANT/]NAME`.
     Bucket(String),
+    /// Takes a [`Selector::Pool`] or a [`Selector::Rbd`] out of the whole cloud or storage.
+    Except(Box<Selector>),
 }
 
 impl Selector {
     /// True if only the cloud's API resolves it.
     pub fn needs_cloud(&self) -> bool {
-        use Selector::{Bucket, Fs, Pool, Rbd, Records, Storage};
+        use Selector::{Bucket, Except, Fs, Pool, Rbd, Records, Storage};
 
-        !matches!(self, Storage | Records | Pool(_) | Rbd(..) | Fs(..) | Bucket(_))
+        !matches!(self, Storage | Records | Pool(_) | Rbd(..) | Fs(..) | Bucket(_) | Except(_))
     }
 
-    /// True if a backup of it has the records with every bucket and file system, as `restore-all` needs them.
+    pub fn is_exclusion(&self) -> bool {
+        matches!(self, Selector::Except(_))
+    }
+
+    /// True if it excludes all images of `POOL[/NAMESPACE]`. A pool's exclusion covers its namespaces.
+    pub fn excludes_pool(&self, pool: &str) -> bool {
+        let Selector::Except(excluded) = self else { return false };
+        let Selector::Pool(name) = &**excluded else { return false };
+        pool.strip_prefix(name.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
+    /// True if it excludes this image by its name.
+    pub fn excludes_image(&self, pool: &str, image: &str) -> bool {
+        let Selector::Except(excluded) = self else { return false };
+        matches!(&**excluded, Selector::Rbd(its_pool, name) if its_pool == pool && name == image)
+    }
+
+    /// True if a backup of it has the records with all data, as `restore-all` needs them.
     pub fn is_whole(&self) -> bool {
         matches!(self, Selector::Cloud | Selector::Storage)
     }
@@ -62,6 +81,9 @@ impl FromStr for Selector {
             Some(("volume", id)) => Some(Selector::Volume(id.into())),
             Some(("pool", pool)) => Some(Selector::Pool(pool.into())),
             Some(("bucket", name)) => Some(Selector::Bucket(name.into())),
+            Some(("except", excluded)) if excluded.starts_with("pool:") || excluded.starts_with("rbd:") => {
+                Some(Selector::Except(Box::new(excluded.parse()?)))
+            }
             Some(("rbd", spec)) => {
                 spec.rsplit_once('/').and_then(pair).map(|(pool, name)| Selector::Rbd(pool, name))
             }
@@ -74,7 +96,8 @@ impl FromStr for Selector {
         selector.ok_or_else(|| {
             format!(
                 "{text:?} selects nothing: write cloud, storage, records, project:ID, tag:TAG, server:ID, \
-                 volume:ID, pool:POOL, rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME"
+                 volume:ID, pool:POOL, rbd:POOL/IMAGE, fs:NAME:/PATH, bucket:NAME, except:pool:POOL or \
+                 except:rbd:POOL/IMAGE"
             )
         })
     }
@@ -94,6 +117,7 @@ impl fmt::Display for Selector {
             Selector::Rbd(pool, image) => write!(f, "rbd:{pool}/{image}"),
             Selector::Fs(name, path) => write!(f, "fs:{name}:{path}"),
             Selector::Bucket(name) => write!(f, "bucket:{name}"),
+            Selector::Except(excluded) => write!(f, "except:{excluded}"),
         }
     }
 }
@@ -109,5 +133,29 @@ impl TryFrom<String> for Selector {
 impl From<Selector> for String {
     fn from(selector: Selector) -> String {
         selector.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exclusion_names_a_pool_a_namespace_or_an_image() {
+        let parse = |text: &str| text.parse::<Selector>();
+
+        let pool = parse("except:pool:a").unwrap();
+        assert!(pool.excludes_pool("a") && pool.excludes_pool("a/inner"));
+        assert!(!pool.excludes_pool("ab"));
+        assert!(!parse("except:pool:a/inner").unwrap().excludes_pool("a"));
+
+        let image = parse("except:rbd:a/inner/one").unwrap();
+        assert!(image.excludes_image("a/inner", "one"));
+        assert!(!image.excludes_image("a", "one") && !image.excludes_pool("a"));
+        assert_eq!(image.to_string(), "except:rbd:a/inner/one");
+
+        for text in ["except:", "except:cloud", "except:tag:a", "except:rbd:a", "except:except:pool:a"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::acme::Acme;
 use crate::fs_schedules::FsPath;
+use crate::pause::Pause;
 use crate::verification::{Unverified, Verification};
 use crate::webhook::Format;
 use crate::{Entry, Rate, Selector};
@@ -271,8 +272,16 @@ impl Entry for Schedule {
         (self.job == Job::Drill).then_some("a drill")
     }
 
+    fn field_of_level_6(&self) -> Option<&'static str> {
+        self.select.iter().any(Selector::is_exclusion).then_some("an exclusion")
+    }
+
     fn check(&self) -> Result<(), String> {
         let has = |test: fn(&Selector) -> bool| self.select.iter().any(test);
+        if has(Selector::is_exclusion) && !(self.job == Job::Backup && has(Selector::is_whole)) {
+            return Err("except: needs a backup of cloud or storage".into());
+        }
+
         let refusal = match self.job {
             Job::Snapshot if self.store.is_some() => "snapshots take no store",
             Job::Snapshot if has(|s| *s == Selector::Records) => "records have no snapshots",
@@ -416,6 +425,8 @@ pub struct Settings {
     pub unverified: BTreeMap<String, Unverified>,
     /// By store.
     pub verified: BTreeMap<String, Verification>,
+    /// Set in a cluster that was restored from another's backup.
+    pub pause: Option<Pause>,
     /// The keys that cannot be used, each with the reason.
     pub refused: BTreeMap<String, String>,
 }
@@ -462,6 +473,7 @@ impl Settings {
             name: table::<ClusterName>(keys, &mut refused).remove(ClusterName::NAME).map(|entry| entry.name),
             unverified: table(keys, &mut refused),
             verified: table(keys, &mut refused),
+            pause: Pause::read(keys),
             refused,
         }
     }

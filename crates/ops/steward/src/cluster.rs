@@ -145,6 +145,10 @@ impl Cluster {
             let is_usable = self.level().await? >= StorageLevel::V5.number();
             ensure!(is_usable, "{field} needs the storage's format level 5: finalize the upgrade first");
         }
+        if let Some(field) = entry.field_of_level_6() {
+            let is_usable = self.level().await? >= StorageLevel::V6.number();
+            ensure!(is_usable, "{field} needs the storage's format level 6: finalize the upgrade first");
+        }
         Ok(())
     }
 

@@ -377,7 +377,9 @@ impl Steward {
         checks.extend(leader.failed_exports.iter().cloned());
         checks.extend(leader.backlogs.iter().cloned());
         checks.extend(leader.notifier.checks(&settings.notify));
-        checks.extend(settings_copy::check(stored, settings));
+        let with_paused = Settings::read(stored).with_default_verification();
+        checks.extend(with_paused.pause_check());
+        checks.extend(settings_copy::check(stored, &with_paused));
         let omissions = read::<Vec<String>>(stored, keys::INCOMPLETE_RESTORE).unwrap_or_default();
         checks.extend(omissions.iter().map(|omission| Check::warning("RESTORE_INCOMPLETE", omission)));
         state.checks = bounded(checks);
@@ -433,7 +435,9 @@ impl Steward {
             stewards: others.iter().copied().chain([self.args.id.as_str()]).map(str::to_owned).collect(),
         });
         for (name, at) in begun {
-            let run = Run { name: name.clone(), at, settings: settings.clone(), dir: self.args.dir.clone() };
+            let by_hand_since = leader.state.runs.get(&name).and_then(|runs| runs.by_hand_since);
+            let run =
+                Run { by_hand_since, ..Run::new(name.clone(), at, settings.clone(), self.args.dir.clone()) };
             leader.jobs.insert(name, Running::start(self.cluster_args.clone(), run)?);
         }
         leader.requests.serve(cluster, stored, settings, &leader.state, &self.args.dir).await;
@@ -471,7 +475,7 @@ impl Steward {
         self.settings_copy.follow(cluster, stored);
 
         let monmap = cluster.json(json!({"prefix": "mon dump"})).await?;
-        let mut settings = Settings::read(stored).with_default_verification();
+        let mut settings = Settings::read(stored).with_default_verification().without_paused();
         settings.gateways.retain(|name, gateway| !gateway.is_orphaned(name, &monmap));
         let origin = self.origin(&settings, &monmap);
         self.quorum.learn(&settings, &origin, &monmap);

@@ -25,6 +25,7 @@ mod lost_snapshots;
 mod nfs_exports;
 mod notifier;
 mod other_clusters;
+mod pause;
 mod probes;
 mod quorum;
 mod requests;

@@ -97,7 +97,7 @@ impl Work {
                 settings.stores.insert(schedule.store.clone().unwrap_or_default(), *store);
                 settings.schedules.insert(name.clone(), schedule);
 
-                let run = Run { name, at: 0, settings, dir: self.dir.clone() };
+                let run = Run::new(name, 0, settings, self.dir.clone());
                 let released = release_disks(&self.cluster, &run).await;
                 if let Err(e) = &released {
                     let line = format!("the disks of schedule {} keep their snapshots: {e:#}", run.name);

@@ -21,7 +21,7 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use steward::cli::backup::AccessArgs;
-use steward::cli::cloud_backup::CloudBackup;
+use steward::cli::cloud_backup::{CloudBackup, is_fsid};
 use steward::{ClusterArgs, Report};
 
 const DEFAULT_PGS: &str = "osd_pool_default_pg_num";
@@ -35,8 +35,8 @@ pub struct RestoreArgs {
     #[arg(id = "url", long = "restore-from", value_name = "URL", requires = "key_file")]
     #[arg(conflicts_with_all = ["ceph_conf", "empty", "tls", "hosts", "no_osds", "no_wait"])]
     url: Option<String>,
-    /// The backup of the records that is restored, with all of its run [default: the newest of a whole
-    /// cloud, with each item's newest backup]
+    /// The backup of the records that is restored, with all of its run; or a cluster's FSID [default: the
+    /// newest of a whole cloud, with each item's newest backup]
     #[arg(long, value_name = "ID", requires = "url")]
     backup: Option<String>,
     /// Let the restored cloud use the volumes that it has in other Ceph clusters. Never for a trial
@@ -150,13 +150,16 @@ impl Restore {
         // A newer backup may have come since the first try, and must not be mixed with its data.
         let begun_until = state.as_ref().map(|state| state.until);
         let begun = state.map(|state| state.backup);
-        let backup = CloudBackup::open(url, &args.access, args.backup.as_deref().or(begun.as_deref())).await;
+        let fsid = args.backup.as_deref().filter(|name| is_fsid(name));
+        let named = args.backup.as_deref().filter(|name| !is_fsid(name));
+        let backup = CloudBackup::open(url, &args.access, named.or(begun.as_deref()).or(fsid)).await;
         let backup = match &begun {
             None => backup?,
             Some(id) => {
                 let other = || format!("{folder} has the cloud of the backup {id:.8}");
                 let backup = backup.with_context(other)?;
-                ensure!(backup.id() == *id, "{}: name a new folder for another", other());
+                let is_same = backup.id() == *id && fsid.is_none_or(|fsid| fsid == backup.cluster());
+                ensure!(is_same, "{}: name a new folder for another", other());
                 backup
             }
         };
@@ -186,7 +189,7 @@ impl Restore {
         }
 
         // Who names a backup wants the state of its time.
-        let until = begun_until.unwrap_or(if args.backup.is_some() { 0 } else { backup.newest_time });
+        let until = begun_until.unwrap_or(if named.is_some() { 0 } else { backup.newest_time });
         Ok(Some(Restore { backup, until, site, report: Report::new(output), _lock: None }))
     }
 

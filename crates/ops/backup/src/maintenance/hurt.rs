@@ -50,13 +50,15 @@ impl Repository {
 
     /// The backups that need a blob which the store lacks. It looks at all of them only after a loss.
     pub async fn incomplete_backups(&self) -> anyhow::Result<Vec<Id>> {
-        let find = async {
-            let mut snapshots = self.snapshots().await?;
-            if let Some(suspects) = &self.known.borrow().hurt {
-                snapshots.retain(|id, snapshot| suspects.contains(id) || snapshot.is_err());
-            }
-            self.find_hurt(snapshots).await
-        };
-        Ok(self.locked(false, find).await?.into_keys().collect())
+        self.locked(false, self.incomplete_backups_under_lock()).await
+    }
+
+    /// [`Repository::incomplete_backups`] for a caller that holds the store's lock.
+    pub async fn incomplete_backups_under_lock(&self) -> anyhow::Result<Vec<Id>> {
+        let mut snapshots = self.snapshots().await?;
+        if let Some(suspects) = &self.known.borrow().hurt {
+            snapshots.retain(|id, snapshot| suspects.contains(id) || snapshot.is_err());
+        }
+        Ok(self.find_hurt(snapshots).await?.into_keys().collect())
     }
 }

@@ -109,7 +109,9 @@ fn aim_at_folder(command: &str) -> String {
             format!("loligo {program} -c FOLDER/ceph.conf {rest}")
         }
         ("loligo", rest) => match rest.split(' ').next() {
-            Some("up" | "cloud" | "schedule" | "notify" | "backup") => format!("{command} --dir FOLDER"),
+            Some("up" | "cloud" | "schedule" | "notify" | "backup" | "steward") => {
+                format!("{command} --dir FOLDER")
+            }
             _ => command.to_owned(),
         },
         _ => command.to_owned(),

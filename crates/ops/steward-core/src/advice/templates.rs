@@ -234,6 +234,10 @@ pub fn for_check(code: &str) -> &'static str {
             "Remove the causes, and repeat `loligo backup restore-all`. To do without what is named: `ceph \
              config-key rm steward/incomplete-restore`."
         }
+        "STEWARD_PAUSED" => {
+            "No backup runs, and no alert is sent. Leave a trial like that. If the original cluster is gone for \
+             good: `loligo steward resume`."
+        }
         "DRILL_FAILED" => {
             "A server may not come back from its newest backup. Restore that as a new server, and look at its \
              console. Then run the drill again: `loligo schedule run NAME`."

@@ -309,10 +309,11 @@ impl World {
             counting: Counting::Overlapping,
             when: Calendar::Every(Span::from_secs(period), 0),
             zone: TimeZone::UTC,
+            by_hand_since: None,
         };
         let is_scheduled = |time: i64| time % i64::from(PERIOD) == 0;
 
-        for n in expired_backups(&all, &policy, time, |_| true).into_iter().rev() {
+        for n in expired_backups(&all, &BTreeSet::new(), &policy, time, |_| true).into_iter().rev() {
             self.request()?;
             let newer = all[n + 1..].iter().filter(|(server, _)| *server == all[n].0);
             self.require(newer.clone().count() >= 2, "retention has removed one of a server's last backups");

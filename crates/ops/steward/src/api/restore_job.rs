@@ -163,9 +163,30 @@ impl Running<'_> {
             device: request.disk.as_deref(),
             name: request.name.as_deref(),
             is_stopped: request.stopped,
+            network: request.network.as_deref(),
         };
         let admin = self.job.context.admin().await?;
-        let blueprint = Blueprint::of(backup, files, &options, &admin, self).await?;
+        let deputy = Box::pin(restorer.appoint_deputy(files, &options, &admin, self)).await?;
+        let Some(deputy) = deputy else {
+            return Box::pin(self.create(restorer, backup, files, &options, &admin)).await;
+        };
+
+        self.job.record.borrow_mut().restore.project_id = deputy.api.project.to_string();
+        let options = NewOptions { api: &deputy.api, ..options };
+        let restored = Box::pin(self.create(restorer, backup, files, &options, &admin)).await;
+        deputy.dismiss(self).await;
+        restored
+    }
+
+    async fn create(
+        &self,
+        restorer: &Restorer<'_>,
+        backup: &Backup,
+        files: &Files,
+        options: &NewOptions<'_>,
+        admin: &Api,
+    ) -> anyhow::Result<()> {
+        let blueprint = Blueprint::of(backup, files, options, admin, self).await?;
         self.job.record.borrow_mut().restore.name = blueprint.name().unwrap_or_default().to_owned();
 
         let mut created = Created::default();

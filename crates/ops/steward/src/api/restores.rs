@@ -40,6 +40,9 @@ fn complete(mut request: NewRestore, backup: &Backup) -> Result<NewRestore, Faul
     if request.stopped && request.disk.is_some() {
         return Err(Fault::bad_request("'stopped' is only for a new server, and this becomes a volume."));
     }
+    if request.network.is_some() && (request.mode == Mode::InPlace || request.disk.is_some()) {
+        return Err(Fault::bad_request("'network' is only for a new server."));
+    }
     if let Some(name) = &request.name {
         check_name(name).map_err(|declined| Fault::bad_request(sentence(&declined.reason)))?;
     }

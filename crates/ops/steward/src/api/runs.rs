@@ -145,7 +145,7 @@ impl Runs {
         settings.schedules = [(ON_REQUEST.to_owned(), schedule)].into();
 
         let dir = self.context.dir.clone();
-        let job = jobs::Run { name: ON_REQUEST.into(), at: run.created_at.as_second(), settings, dir };
+        let job = jobs::Run::new(ON_REQUEST.into(), run.created_at.as_second(), settings, dir);
         Ok(Running::start(self.context.cluster_args.clone(), job)?.end().await)
     }
 

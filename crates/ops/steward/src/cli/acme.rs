@@ -1,6 +1,6 @@
 //! `loligo acme`.
 
-use super::{read_optional, table, warn_without_steward};
+use super::{read_optional, table, warn_if_idle};
 use crate::cluster::read;
 use crate::{Cluster, ClusterArgs};
 use anyhow::{Context, bail, ensure};
@@ -139,7 +139,7 @@ async fn set(cluster: &Cluster, set: Set) -> anyhow::Result<()> {
     cluster.set(Acme::NAME, &acme).await?;
 
     warn_if_deployed(cluster).await?;
-    warn_without_steward(cluster).await
+    warn_if_idle(cluster).await
 }
 
 async fn status(cluster: &Cluster) -> anyhow::Result<Vec<CertificateStatus>> {

@@ -8,7 +8,8 @@ use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
 use crate::other_clusters::Location;
 use crate::restore::new::NewOptions;
-use crate::restore::{Report, Restorer, undo, whole_cloud};
+use crate::restore::source::{is_fsid, whole_cloud};
+use crate::restore::{Report, Restorer, undo};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
@@ -80,7 +81,8 @@ enum Command {
     /// Make backups now, from this machine; they stay until they are forgotten
     Create {
         /// cloud, storage, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
-        /// fs:NAME:/PATH or bucket:NAME. Names work in place of ids
+        /// fs:NAME:/PATH or bucket:NAME. Names work in place of ids. except:pool:POOL and except:rbd:POOL/IMAGE
+        /// take RBD images out of cloud or storage
         #[arg(required = true)]
         select: Vec<Selector>,
         #[command(flatten)]
@@ -111,7 +113,7 @@ enum Command {
     },
     /// Restore each disk, bucket, file system and setting that this cluster lacks of a saved cloud or storage
     RestoreAll {
-        /// The backup of the records [default: the newest of a whole cloud, or else of `storage`]
+        /// The backup of the records, or a cluster's FSID [default: the newest of a whole cloud, or else of `storage`]
         backup: Option<String>,
         /// Only list what would be restored
         #[arg(long)]
@@ -121,7 +123,7 @@ enum Command {
     },
     /// Write a file of a backup to stdout, or list its files
     Dump {
-        /// The backup's id, or `cloud` for the newest records of a whole cloud
+        /// The backup's id; or `cloud`, or a cluster's FSID, for the newest records of a whole cloud
         backup: String,
         /// The file
         file: Option<String>,
@@ -171,7 +173,8 @@ struct Restore {
     /// Replace the disks that it was made of, which go to RBD's trash; their server must be stopped
     #[arg(long, group = "how")]
     in_place: bool,
-    /// Make a new server or volume, in the project of the login that --openrc or this value names
+    /// Make a new server or volume, with the login that --openrc or this value names. An administrator's
+    /// puts it into the project that had it, and any other into its own
     #[arg(long, group = "how", value_name = "OPENRC")]
     new: Option<Option<PathBuf>>,
     /// The login for --new [default: DIR/openrc, or ./openrc]
@@ -183,6 +186,9 @@ struct Restore {
     /// Do not start the new server
     #[arg(long, conflicts_with_all = ["in_place", "to"])]
     stopped: bool,
+    /// The network for the new server's cards whose saved network is gone
+    #[arg(long, conflicts_with_all = ["in_place", "to"])]
+    network: Option<String>,
     /// Make a new RBD image (POOL/IMAGE), bucket (bucket:NAME) or folder (fs:NAME:/PATH)
     #[arg(long, group = "how", value_name = "NEW")]
     to: Option<String>,
@@ -302,6 +308,11 @@ pub(crate) async fn prepare(settings: &StoreSettings, present: &Settings) -> any
             )
         })?;
     } else {
+        // The folder may be on an NFS server that hangs.
+        let folder = PathBuf::from(url);
+        if folder.is_absolute() {
+            tokio::task::spawn_blocking(move || super::stores::check_new_folder(&folder)).await??;
+        }
         Repository::open_or_create(jobs::store(settings, PACKAGE_FOLDER.as_ref())?, &settings.key).await?;
     }
     Ok(())
@@ -323,6 +334,9 @@ pub(super) async fn find(repository: &Repository, all: &[Backup], digits: &str) 
     if digits == "cloud" {
         return whole_cloud(all, None).cloned();
     }
+    if is_fsid(digits) {
+        return whole_cloud(all, Some(digits)).cloned();
+    }
 
     let id = repository.find(digits).await?;
     all.iter()
@@ -338,7 +352,8 @@ pub(super) async fn find_whole_cloud(
 ) -> anyhow::Result<Backup> {
     let all = repository.backups().await?;
     let named = find(repository, &all, digits.unwrap_or("cloud")).await?;
-    whole_cloud(&all, Some(&named)).cloned()
+    ensure!(is_whole_cloud(&named), "that is no backup of a whole cloud's records");
+    Ok(named)
 }
 
 async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) -> anyhow::Result<()> {
@@ -404,13 +419,14 @@ async fn create(
 
     let schedules = [(MANUAL.into(), schedule)].into();
     let settings = Settings { stores, schedules, cloud, ..Settings::default() };
-    let run = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() };
+    let run = Run::new(MANUAL.into(), backup::now(), settings, PACKAGE_FOLDER.into());
     let outcome = cluster.noting_full_pools(Box::pin(run.execute(&cluster))).await?;
     print_outcome(&outcome, output)
 }
 
 async fn list(repository: &Repository, text: Option<&str>, as_json: bool) -> anyhow::Result<()> {
     let mut all = repository.backups().await?;
+    let has_one_cluster = all.iter().all(|b| b.snapshot.hostname == all[0].snapshot.hostname);
     all.retain(|b| {
         text.is_none_or(|text| {
             b.name().contains(&backup::as_tag(text))
@@ -440,7 +456,16 @@ async fn list(repository: &Repository, text: Option<&str>, as_json: bool) -> any
             b.name().into(),
         ]
     };
-    table(["ID", "TIME", "SCHEDULE", "SIZE", "ITEM", "NAME"], all.iter().map(row))
+    if has_one_cluster {
+        return table(["ID", "TIME", "SCHEDULE", "SIZE", "ITEM", "NAME"], all.iter().map(row));
+    }
+
+    // A restored copy has the same items as its original.
+    let with_cluster = |b: &Backup| {
+        let [id, time, schedule, size, item, name] = row(b);
+        [id, time, b.snapshot.hostname.clone(), schedule, size, item, name]
+    };
+    table(["ID", "TIME", "CLUSTER", "SCHEDULE", "SIZE", "ITEM", "NAME"], all.iter().map(with_cluster))
 }
 
 pub(super) async fn dump(
@@ -504,6 +529,7 @@ async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) 
                     device: args.disk.first().map(String::as_str),
                     name: args.new_name.as_deref(),
                     is_stopped: args.stopped,
+                    network: args.network.as_deref(),
                 };
                 restorer.as_new(&backup, &options).await
             }

@@ -2,10 +2,12 @@
 //! command, `deploy apply` and `loligo backup restore-all` restore.
 
 use super::backup::{AccessArgs, find, find_whole_cloud, open};
+use crate::jobs::backups::is_whole;
 use crate::jobs::records::{CLOUD_FILE, KEYRING_FILE, S3_FILE};
-use crate::restore::{Report, Restorer, whole_run};
+use crate::restore::source::whole_run;
+use crate::restore::{Report, Restorer};
 use crate::{Cluster, ClusterArgs};
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use backup::{Backup, Repository};
 use backup_core::Kind;
 use futures_util::future::LocalBoxFuture;
@@ -15,8 +17,10 @@ use std::collections::BTreeSet;
 use std::fmt;
 use steward_core::restorable::{self, DeployedEntries};
 
+pub use crate::restore::source::is_fsid;
+
 pub(super) struct Everything<'a> {
-    /// The first digits of the records' backup. Without them it is the newest.
+    /// The first digits of the records' backup, or the FSID of the cluster whose newest is taken.
     pub records: Option<&'a str>,
     /// Backups that are newer than the records are taken up to this time.
     pub until: i64,
@@ -26,7 +30,8 @@ pub(super) struct Everything<'a> {
 impl<'a> Everything<'a> {
     /// Who names a backup wants the state of its time.
     pub fn of(named: Option<&'a str>, deployed: DeployedEntries) -> Everything<'a> {
-        Everything { records: named, until: if named.is_some() { i64::MIN } else { i64::MAX }, deployed }
+        let until = if named.is_none_or(is_fsid) { i64::MAX } else { i64::MIN };
+        Everything { records: named, until, deployed }
     }
 
     /// Returns the backup of the records.
@@ -39,19 +44,19 @@ impl<'a> Everything<'a> {
     ) -> anyhow::Result<Backup> {
         let all = repository.backups().await?;
         let cluster = cluster.connect().await?;
-        let named = match self.records {
-            Some(digits) => Some(find(repository, &all, digits).await?),
-            None => None,
+        let records = match self.records {
+            Some(digits) if !is_fsid(digits) => find(repository, &all, digits).await?,
+            fsid => whole_run(&all, fsid)?.clone(),
         };
-        let records = whole_run(&all, named.as_ref())?;
+        ensure!(is_whole(&records), "that is no backup of the records in a run of `cloud` or `storage`");
         if is_dry_run {
             repository.list_all_packs();
         }
 
         let restorer = Restorer { repository, cluster: &cluster, is_dry_run, report };
-        let restore = repository.reading(restorer.whole(&all, records, self.until, self.deployed));
+        let restore = repository.reading(restorer.whole(&all, &records, self.until, self.deployed));
         cluster.noting_full_pools(Box::pin(restore)).await?;
-        Ok(records.clone())
+        Ok(records)
     }
 }
 
@@ -77,7 +82,8 @@ impl fmt::Display for CloudBackup {
 }
 
 impl CloudBackup {
-    /// The backup whose id begins with `digits`, or else the newest. It needs no cluster.
+    /// The backup whose id begins with `digits`, or else the newest. `digits` may be a cluster's FSID. It needs
+    /// no cluster.
     pub fn open<'a>(
         url: &'a str,
         access: &'a AccessArgs,
@@ -122,6 +128,11 @@ impl CloudBackup {
     /// With all its digits.
     pub fn id(&self) -> String {
         self.records.id.to_string()
+    }
+
+    /// The FSID of the cluster that has made it.
+    pub fn cluster(&self) -> &str {
+        &self.records.snapshot.hostname
     }
 
     /// The cloud's records hold the keys of its backends' users, and no `cluster.toml` makes those anew.

@@ -74,10 +74,13 @@ fn print_outcome(outcome: &steward_core::Outcome, output: Output) -> anyhow::Res
     output.line(&outcome.summary)
 }
 
-/// A setting is stored, and has no effect yet.
-async fn warn_without_steward(cluster: &Cluster) -> anyhow::Result<()> {
+/// Warns if a setting that was just stored has no effect yet.
+async fn warn_if_idle(cluster: &Cluster) -> anyhow::Result<()> {
     if !cluster.has_steward().await? {
         say::aside(steward_core::NO_STEWARD);
+    }
+    if let Some(warning) = cluster.pause_warning().await? {
+        say::aside(&warning);
     }
     Ok(())
 }

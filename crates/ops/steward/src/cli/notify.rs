@@ -1,6 +1,6 @@
 //! `loligo notify`.
 
-use super::{read_optional, table, warn_without_steward};
+use super::{read_optional, table, warn_if_idle};
 use crate::notifier::stamp;
 use crate::{Cluster, ClusterArgs, deliver};
 use anyhow::ensure;
@@ -113,7 +113,7 @@ async fn add(cluster: &Cluster, add: Add) -> anyhow::Result<()> {
     if target.format.is_none() && target.url().is_ok_and(|url| url.host_str().is_some_and(is_workflow)) {
         say::aside("if this is a workflow of Microsoft Teams, add it again with --format teams");
     }
-    warn_without_steward(cluster).await
+    warn_if_idle(cluster).await
 }
 
 /// Sends a test message from this machine. It fails unless all recipients are reached.
@@ -173,7 +173,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
 
             output.document(&results)?;
             ensure!(failed == 0, "{failed} targets have failed");
-            warn_without_steward(&cluster).await
+            warn_if_idle(&cluster).await
         }
         Command::Name { name } => cluster.set(ClusterName::NAME, &ClusterName { name }).await,
         Command::Damping { after, clear_after } => {

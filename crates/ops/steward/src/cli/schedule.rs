@@ -1,6 +1,6 @@
 //! `loligo schedule`.
 
-use super::{print_outcome, selectors, table, warn_without_steward};
+use super::{print_outcome, selectors, table, warn_if_idle};
 use crate::jobs::backups::{own_backups, release};
 use crate::jobs::{self, Run};
 use crate::{Cluster, ClusterArgs};
@@ -13,7 +13,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use steward_core::verification::{DEFAULT_PREFIX, Unverified};
-use steward_core::{Job, MANUAL, NO_STEWARD, Schedule, Selector, Settings, keys};
+use steward_core::{Job, MANUAL, NO_STEWARD, Schedule, Selector, Settings, keys, pause};
 
 const POLL: Duration = Duration::from_millis(250);
 
@@ -40,7 +40,8 @@ enum Command {
         #[arg(value_parser = job)]
         job: Job,
         /// What it saves: cloud, storage, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL,
-        /// rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME. Names work in place of ids
+        /// rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME. Names work in place of ids. except:pool:POOL and
+        /// except:rbd:POOL/IMAGE take RBD images out of cloud or storage
         select: Vec<Selector>,
         /// When it runs: hourly, "daily 02:30", "weekly sun 02:30", "monthly 1 02:30" or "every 15m"
         #[arg(long)]
@@ -75,7 +76,10 @@ async fn list(cluster: &Cluster, output: Output) -> anyhow::Result<()> {
     let (settings, state) = cluster.settings().await?;
     let settings = settings.with_default_verification();
     if output.json {
-        return output.document(&json!({"schedules": settings.schedules, "runs": state.runs}));
+        let paused =
+            Vec::from_iter(settings.schedules.keys().filter(|name| settings.is_schedule_paused(name)));
+        return output
+            .document(&json!({"schedules": settings.schedules, "runs": state.runs, "paused": paused}));
     }
 
     let row = |(name, schedule): (&String, &Schedule)| {
@@ -85,6 +89,7 @@ async fn list(cluster: &Cluster, output: Output) -> anyhow::Result<()> {
         let next = match runs.and_then(|runs| runs.running) {
             Some(_) if waiting.is_some() => "waiting".to_owned(),
             Some(_) => "running".to_owned(),
+            None if settings.is_schedule_paused(name) => "paused".to_owned(),
             None => timestamp(schedule.when.next_after(backup::now(), &zone)).to_string(),
         };
 
@@ -140,7 +145,7 @@ pub(super) async fn clean_up(cluster: &Cluster, settings: Settings, name: String
     let has_disks = |s: &Schedule| s.job == Job::Backup && s.select != [Selector::Records];
     if settings.schedules.get(&name).is_some_and(has_disks)
         && let Err(e) =
-            release_disks(cluster, &Run { name, at: 0, settings, dir: crate::PACKAGE_FOLDER.into() }).await
+            release_disks(cluster, &Run::new(name, 0, settings, crate::PACKAGE_FOLDER.into())).await
     {
         say::aside(&format!("a removed schedule's disks keep their snapshots loligo-backup.*: {e:#}"));
     }
@@ -163,6 +168,8 @@ async fn run_now(cluster: &Cluster, name: &str, output: Output) -> anyhow::Resul
     ensure!(cluster.has_steward().await?, NO_STEWARD);
     let settings = cluster.settings().await?.0.with_default_verification();
     ensure!(settings.schedules.contains_key(name), "no schedule is named {name:?}");
+    ensure!(!settings.is_schedule_paused(name), "{name} is paused since the restore: {}", pause::ADVICE);
+
     let key = format!("{}{name}", keys::RUN);
     let request = crate::notifier::stamp().1;
     cluster.change(&[(key.clone(), Some(request.clone()))].into()).await?;
@@ -223,12 +230,12 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
 
             if job == Job::Snapshot {
                 settings.schedules.insert(name.clone(), schedule);
-                let run = Run { name, at: 0, settings, dir: crate::PACKAGE_FOLDER.into() };
+                let run = Run::new(name, 0, settings, crate::PACKAGE_FOLDER.into());
                 for failure in jobs::foreseen_failures(&run, &cluster).await.unwrap_or_default() {
                     say::aside(&format!("warning: {failure}"));
                 }
             }
-            warn_without_steward(&cluster).await
+            warn_if_idle(&cluster).await
         }
         Command::List(output) => list(&cluster, output).await,
         Command::Remove { name } => remove(&cluster, name).await,

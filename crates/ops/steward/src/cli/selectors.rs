@@ -99,8 +99,12 @@ pub(crate) async fn resolve(
     selectors: &mut [Selector],
 ) -> anyhow::Result<()> {
     for selector in selectors.iter() {
-        if let Err(e) = check_images(cluster, selector).await {
-            say::aside(&format!("warning: {selector} selects nothing yet: {e:#}"));
+        let (images, verb) = match selector {
+            Selector::Except(excluded) => (&**excluded, "excludes"),
+            _ => (selector, "selects"),
+        };
+        if let Err(e) = check_images(cluster, images).await {
+            say::aside(&format!("warning: {selector} {verb} nothing yet: {e:#}"));
         }
     }
 

@@ -34,6 +34,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         records_key_file: PathBuf,
     },
+    /// Declare that the original of this restored cluster is gone, and start its schedules and alerts
+    Resume,
     /// Raise an alert when a gateway takes no connections, or its certificate is about to expire
     Watch {
         /// The gateway's name in alerts
@@ -137,6 +139,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             let openrc = cluster.ceph.dir.openrc(openrc.as_deref());
             crate::join_cloud(&cluster.connect().await?, &openrc, &read_text(&records_key_file)?).await
         }
+        Command::Resume => cluster.connect().await?.resume().await,
         Command::Watch { name, address, tls } => {
             cluster.connect().await?.set(&name, &Gateway { address, tls }).await
         }
@@ -155,7 +158,11 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
                 let id = backup::find_whole_cloud(&repository, backup).await?.id.to_string();
                 let wanted =
                     Everything { records: Some(&id), ..Everything::of(backup, DeployedEntries::Leave) };
-                return wanted.restore(&repository, &cluster, false, &Report::default()).await.map(drop);
+                let report = Report::default();
+                wanted.restore(&repository, &cluster, false, &report).await?;
+
+                let Some(other) = report.other_cluster.take() else { return Ok(()) };
+                return cluster.connect().await?.check_may_use(&other).await;
             };
 
             backup::dump(

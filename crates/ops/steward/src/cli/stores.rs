@@ -43,6 +43,26 @@ impl LimitArgs {
     }
 }
 
+/// Refuses to create a store's folder whose path looks mistyped, or whose file system looks unmounted. The
+/// backups would go to this host's own disk.
+pub(super) fn check_new_folder(folder: &Path) -> anyhow::Result<()> {
+    const ABOVE_MOUNT_POINTS: [&str; 3] = ["/", "/media", "/mnt"];
+
+    // Other errors show when the store is opened, with its owner's rights.
+    let is_missing = |path: &Path| matches!(path.try_exists(), Ok(false));
+    let Some(parent) = folder.parent() else { return Ok(()) };
+    let is_mount_point = ABOVE_MOUNT_POINTS.iter().any(|above| parent == Path::new(above));
+
+    let required = if is_mount_point { folder } else { parent };
+    ensure!(
+        !is_missing(required),
+        "{} does not exist. Check the path, and that its file system is mounted. If both are right, create that \
+         folder first",
+        required.display()
+    );
+    Ok(())
+}
+
 /// Makes a folder that the cluster does not know yet fit for the package's stewards, or says why it is not.
 pub(super) fn claim_for_package(store: &StoreSettings, present: &Settings) -> anyhow::Result<()> {
     if !store.url.starts_with('/') || present.store_at(&store.url).is_some() {
@@ -54,6 +74,7 @@ pub(super) fn claim_for_package(store: &StoreSettings, present: &Settings) -> an
         .ancestors()
         .find_map(|above| Some(above.canonicalize().ok()?.join(folder.strip_prefix(above).ok()?)));
     check_package_folder(&real.as_deref().unwrap_or(folder).to_string_lossy()).map_err(anyhow::Error::msg)?;
+    check_new_folder(folder)?;
 
     let Some(user) = User::named(PACKAGE_USER).ok().filter(User::can_be_assumed) else {
         say::aside(&format!("the stewards run as {PACKAGE_USER}: give that user all files of {}", store.url));

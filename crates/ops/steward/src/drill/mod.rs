@@ -56,7 +56,7 @@ impl Drill<'_> {
         let user = sandbox.open(ca).await?;
         isolation::replace_networks(&user, &mut files.manifest.settings).await?;
 
-        let options = NewOptions { api: &user, device: None, name: None, is_stopped: true };
+        let options = NewOptions { api: &user, device: None, name: None, is_stopped: true, network: None };
         let blueprint = Blueprint::of(backup, &files, &options, self.admin, &Logger).await?;
         let report = Report::default();
         let restorer = Restorer {
@@ -115,7 +115,9 @@ pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {
 
         // Backups come and go while a drill runs for hours.
         let item = Item { kind: Kind::Server, id: server.id.clone() };
-        let newest = repository.backups().await?.into_iter().rfind(|backup| backup.item == item);
+        let of_item = repository.backups().await?.into_iter().filter(|backup| backup.item == item);
+        // A restored copy of the cloud has the same servers, and its backups say nothing of ours.
+        let newest = of_item.max_by_key(|backup| backup.snapshot.hostname == cluster.fsid());
         let Some(backup) = newest else {
             if selection::is_named(selectors, &item) {
                 summary.fail(&item, &anyhow!("the store has no backup of it"));

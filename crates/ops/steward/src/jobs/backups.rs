@@ -5,7 +5,7 @@
 
 use super::rollbacks::Overwrite;
 use super::selection::{IN_OTHER_CLUSTER, Selection, is_named};
-use super::{Run, RunSummary, records, rollbacks, zone};
+use super::{Run, RunSummary, records, rollbacks};
 use crate::Cluster;
 use crate::cloud::{Disk, Resource};
 use crate::other_clusters::Location;
@@ -13,17 +13,17 @@ use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, check_one_key, seal_map};
 use backup::{Backup, Files, InFlight, Repository};
 use backup_api::ON_REQUEST;
-use backup_core::{Item, Kind};
+use backup_core::{Id, Item, Kind};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use levels::StorageLevel;
 use rados::Errno;
-use rbd::{LocalImage, MapSeal, Open};
+use rbd::{LocalImage, MapSeal, Open, directory};
 use schedule::{Counting, Retention};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::Selector;
-use steward_core::expiry::{Policy, expired_backups, is_obsolete_snapshot};
+use steward_core::expiry::{expired_backups, is_obsolete_snapshot};
 
 /// Each image of the cloud has this snapshot, and never changes.
 pub const IMAGE_SNAPSHOT: &str = "snap";
@@ -313,6 +313,26 @@ impl<'a> Saver<'a> {
         result
     }
 
+    /// Excuses an RBD image that was deleted after its pool was listed, and explains a mirrored copy.
+    async fn judge_rbd_failure(
+        &self,
+        item: &Item,
+        image: &Resource,
+        error: anyhow::Error,
+    ) -> anyhow::Result<()> {
+        let at = Location::from(&image.disks[0]);
+        match error.downcast_ref::<Errno>().copied() {
+            Some(Errno::ENOENT) if !is_named(&self.run.schedule().select, item) => {
+                let id = directory::id_of(&self.cluster.pool_of(at).await?, at.image).await;
+                if id == Err(Errno::ENOENT) { Ok(()) } else { Err(error) }
+            }
+            Some(Errno::EROFS) => Err(error.context(format!(
+                "it takes no snapshot, as a mirrored copy does not: save its primary, and add except:{item} here"
+            ))),
+            _ => Err(error),
+        }
+    }
+
     /// Saves all selected items, several at a time. One item's failure holds no other up.
     async fn save_items(&self, newest: &BTreeMap<&Item, &Backup>, summary: &mut RunSummary) {
         // Items may share a disk, and the backup of one would remove the other's snapshot.
@@ -327,7 +347,13 @@ impl<'a> Saver<'a> {
             let _turn = disks_in_use.turn(self.locations(resource).collect()).await;
             let saved = self.save(item, resource, newest.get(item).copied(), &mut part).await;
             part.made += u64::from(saved.is_ok());
-            (item, (part, saved))
+            match saved {
+                Err(error) if item.kind == Kind::Rbd => {
+                    let judged = Box::pin(self.judge_rbd_failure(item, resource, error)).await;
+                    (item, (part, judged))
+                }
+                saved => (item, (part, saved)),
+            }
         };
         let saving = stream::iter(&self.selection.items).map(save_item);
         let results: BTreeMap<_, _> =
@@ -344,7 +370,7 @@ impl<'a> Saver<'a> {
 
 /// The name of the records of a run that has saved the whole cloud.
 const WHOLE_CLOUD: &str = "whole cloud";
-/// The same for all buckets and file systems, without a cloud's disks.
+/// The same for all buckets, file systems and RBD images, which needs no cloud.
 const WHOLE_STORAGE: &str = "whole storage";
 
 fn records_name(selectors: &[Selector]) -> &'static str {
@@ -367,18 +393,19 @@ pub fn is_whole_cloud(backup: &Backup) -> bool {
 }
 
 /// The backups that the schedule's retention does not keep.
-fn expired<'a>(
+fn expired_among<'a>(
     run: &Run,
     own: &'a [Backup],
+    damaged: &[Id],
     is_selected: impl Fn(&Item) -> bool,
 ) -> anyhow::Result<Vec<&'a Backup>> {
-    let schedule = run.schedule();
     let now = backup::now().max(run.at);
     let times = Vec::from_iter(own.iter().map(|backup| (&backup.item, backup.time())));
+    let damaged = BTreeSet::from_iter(damaged);
+    let damaged = (0..own.len()).filter(|n| damaged.contains(&own[*n].id)).collect();
 
-    let zone = zone(schedule)?;
-    let policy = Policy { keep: schedule.keep, counting: Counting::Overlapping, when: schedule.when, zone };
-    let expired = expired_backups(&times, &policy, now, |item| is_selected(item));
+    let policy = run.policy(Counting::Overlapping)?;
+    let expired = expired_backups(&times, &damaged, &policy, now, |item| is_selected(item));
     Ok(expired.into_iter().map(|n| &own[n]).collect())
 }
 
@@ -498,7 +525,13 @@ async fn save_and_expire(
             || (saves_records && item.kind == Kind::Records)
     };
     let backups = own_backups(cluster, repository, &run.name).await?;
-    let mut expired = expired(run, &backups, is_selected)?;
+    let mut expired = expired_among(run, &backups, &[], is_selected)?;
+
+    // The backups that are to stay may have lost data. Only a removal is worth the search for those.
+    if !expired.is_empty() && !repository.is_known_whole() {
+        let damaged = Box::pin(repository.incomplete_backups_under_lock()).await?;
+        expired = expired_among(run, &backups, &damaged, is_selected)?;
+    }
     expired.retain(|backup| !summary.partly_unreadable.contains(&backup.item));
 
     let forgetting = stream::iter(expired).map(|backup| repository.forget(backup.id));

@@ -2,6 +2,7 @@
 //! loop.
 
 pub mod backups;
+mod rbd_images;
 pub mod records;
 mod rollbacks;
 mod run;

@@ -5,9 +5,10 @@ use anyhow::{Context, bail};
 use backup::{LeftOut, Limits, Repository, S3Access, Store};
 use backup_api::ON_REQUEST;
 use backup_core::Item;
-use schedule::TimeZone;
+use schedule::{Counting, TimeZone};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use steward_core::expiry::Policy;
 use steward_core::{LOCAL_STORE, MANUAL, Outcome, Rate, Schedule, Settings, StoreSettings, text};
 
 /// The failures that a run's summary names.
@@ -21,6 +22,8 @@ pub struct Run {
     pub settings: Settings,
     /// The steward's folder.
     pub dir: PathBuf,
+    /// Set in a schedule's run by hand, as in [`Policy`].
+    pub by_hand_since: Option<i64>,
 }
 
 pub fn zone(schedule: &Schedule) -> anyhow::Result<TimeZone> {
@@ -124,6 +127,23 @@ impl RunSummary {
 }
 
 impl Run {
+    pub fn new(name: String, at: i64, settings: Settings, dir: PathBuf) -> Run {
+        Run { name, at, settings, dir, by_hand_since: None }
+    }
+
+    /// The retention that this run applies.
+    pub(super) fn policy(&self, counting: Counting) -> anyhow::Result<Policy> {
+        let schedule = self.schedule();
+        let zone = zone(schedule)?;
+        Ok(Policy {
+            keep: schedule.keep,
+            counting,
+            when: schedule.when,
+            zone,
+            by_hand_since: self.by_hand_since,
+        })
+    }
+
     /// False for `loligo backup create`, and for a backup that a user has asked for.
     pub(crate) fn is_scheduled(&self) -> bool {
         self.name != MANUAL && self.name != ON_REQUEST

@@ -1,6 +1,7 @@
 //! From a schedule's selectors to the resources that exist now.
 
 use super::backups::is_whole;
+use super::rbd_images::{AllImages, images_of};
 use super::templates::Template;
 use super::trees::Trees;
 use super::{Run, RunSummary};
@@ -8,7 +9,6 @@ use crate::Cluster;
 use crate::cloud::{self, Disk, Inventory, Resource};
 use crate::drill::hide_sandboxes;
 use anyhow::anyhow;
-use backup::disks::pool;
 use backup::{Backup, Repository};
 use backup_core::{Item, Kind};
 use cloud_api::compute::operator::Frozen;
@@ -55,9 +55,11 @@ pub fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool
 
 /// Whether it is selected by its id, so that a run fails without it.
 pub fn is_named(selectors: &[Selector], item: &Item) -> bool {
-    selectors
-        .iter()
-        .any(|selector| matches!(selector, Selector::Server(id) | Selector::Volume(id) if *id == item.id))
+    selectors.iter().any(|selector| match selector {
+        Selector::Server(id) | Selector::Volume(id) => *id == item.id,
+        Selector::Rbd(pool, image) => format!("{pool}/{image}") == item.id,
+        _ => false,
+    })
 }
 
 fn rbd_image(pool: &str, image: &str) -> (Item, Resource) {
@@ -108,12 +110,6 @@ async fn may_have_data(cluster: &Cluster, volume: &Resource) -> anyhow::Result<b
     }
 }
 
-/// The names of a pool's images, without the staging images of restores.
-async fn images_of(cluster: &Cluster, pool_name: &str) -> anyhow::Result<Vec<String>> {
-    let images = rbd::directory::list(&pool(&cluster.rados, pool_name).await?).await?;
-    Ok(images.into_keys().filter(|image| backup_core::swap::target_of(image).is_none()).collect())
-}
-
 /// The items of the last whole run, and those that were saved since. `earlier` has the oldest backup first.
 async fn last_known_items(repository: &Repository, earlier: &[Backup]) -> Vec<Item> {
     // Records also name the items whose own backups have failed. Without them, any item may still exist.
@@ -141,6 +137,7 @@ impl Selection {
         &mut self,
         run: &Run,
         cluster: &Cluster,
+        all_images: &mut AllImages,
         summary: &mut RunSummary,
     ) -> anyhow::Result<()> {
         let Schedule { job, select: selectors, .. } = run.schedule();
@@ -148,6 +145,9 @@ impl Selection {
         self.reaches_other_clusters = reaches_other_clusters;
         let api = self.api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?);
         let mut inventory = api.inventory().await?;
+        if selectors.contains(&Selector::Cloud) {
+            all_images.remove_those_of(&inventory);
+        }
         hide_sandboxes(api, &mut inventory).await?;
 
         // Servers come first, so their volumes are known in time.
@@ -204,11 +204,23 @@ impl Selection {
             trees: Trees::select(run.schedule(), cluster, summary).await,
             reaches_other_clusters: false,
         };
+
+        // The pools are listed first, so that the cloud's inventory knows each of its disks among those.
+        let mut all_images = AllImages::default();
+        if run.schedule().job == Job::Backup && selectors.iter().any(Selector::is_whole) {
+            all_images = Box::pin(AllImages::list(cluster, selectors, summary)).await;
+        }
         if selectors.iter().any(Selector::needs_cloud) {
-            selection.select_in_cloud(run, cluster, summary).await?;
+            selection.select_in_cloud(run, cluster, &mut all_images, summary).await?;
         }
 
         let items = &mut selection.items;
+        for disk in items.values().flat_map(|resource| &resource.disks) {
+            all_images.remove(disk);
+        }
+        items.extend(all_images.found.iter().map(|(pool, image)| rbd_image(pool, image)));
+        selection.unlisted_pools = all_images.unlisted;
+
         for selector in selectors {
             match selector {
                 Selector::Rbd(pool, image) => items.extend([rbd_image(pool, image)]),
@@ -266,8 +278,10 @@ impl Selection {
     }
 
     pub fn is_in_unlisted_pool(&self, item: &Item) -> bool {
-        let pool = item.id.rsplit_once('/').map(|(pool, _)| pool);
-        item.kind == Kind::Rbd && pool.is_some_and(|pool| self.unlisted_pools.contains(pool))
+        // A pool's namespaces count with it.
+        let is_in =
+            |pool: &String| item.id.strip_prefix(pool.as_str()).is_some_and(|rest| rest.starts_with('/'));
+        item.kind == Kind::Rbd && self.unlisted_pools.iter().any(is_in)
     }
 
     /// All that a restore of this run must bring back.

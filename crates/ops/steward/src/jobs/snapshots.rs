@@ -6,7 +6,7 @@
 use super::backups::with_images;
 use super::selection::Selection;
 use super::snapshot_limits::shortfalls;
-use super::{Run, RunSummary, zone};
+use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::cloud::{self, Resource, await_snapshot, await_status};
 use crate::other_clusters::Location;
@@ -122,7 +122,9 @@ impl Series {
 
         let stays =
             |time: &i64, is_whole| if is_whole { kept.contains(time) } else { kept_failed.contains(time) };
-        own.into_iter().filter(|(time, s)| !stays(time, s.is_whole)).map(|(_, s)| s.handle).collect()
+        let expired =
+            own.into_iter().filter(|(time, s)| !stays(time, s.is_whole) && self.policy.may_remove(*time));
+        expired.map(|(_, s)| s.handle).collect()
     }
 
     async fn of_folder(&self, cluster: &Cluster, fs: &str, path: &str) -> anyhow::Result<Rotation> {
@@ -318,8 +320,7 @@ pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {
     } else {
         (format!("scheduled-{}-", run.name), Counting::Overlapping)
     };
-    let policy = Policy { keep: schedule.keep, counting, when: schedule.when, zone: zone(schedule)? };
-    let series = Series { prefix, at: run.at, policy };
+    let series = Series { prefix, at: run.at, policy: run.policy(counting)? };
 
     for selector in &schedule.select {
         if let Selector::Fs(fs, path) = selector {

@@ -138,6 +138,11 @@ impl<'a> Audit<'a> {
         let mut present = saved::read_volume(self.admin, &now.id.as_str().into()).await?;
         if now.relation != Relation::Same {
             present["name"] = name.into();
+
+            // Each cloud has its own id for a type, also for the default one.
+            if present["volume_type"] == saved["volume_type"] && saved.get("volume_type_id").is_some() {
+                present["volume_type_id"] = saved["volume_type_id"].clone();
+            }
         }
 
         let records = [&comparable_volume(saved), &comparable_volume(&present)];

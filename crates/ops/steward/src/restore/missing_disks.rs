@@ -153,6 +153,7 @@ impl Restorer<'_> {
         let snapshots = SavedTemplate::of(files).snapshots;
         for disk in files.manifest.disks.values().chain(snapshots.values()).filter(|it| it.cluster.is_some())
         {
+            self.report.other_cluster.replace(disk.cluster.clone());
             self.report.note(&format!(
                 "{} goes on with {} as it is there. If that is lost, see `loligo backup restore {}`",
                 backup.item,

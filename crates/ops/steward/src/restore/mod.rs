@@ -4,6 +4,7 @@ mod audit;
 mod buckets;
 mod file_systems;
 pub mod hold;
+pub mod home;
 mod in_place;
 pub mod leftovers;
 pub(crate) mod machine;
@@ -16,17 +17,18 @@ mod newer;
 mod nfs;
 pub mod observer;
 pub mod plan;
+mod quotas;
 mod report;
 mod s3_users;
 mod server_in_place;
 mod settings;
+pub mod source;
 pub mod undo;
 mod whole;
 
 pub use report::Report;
 
 use crate::Cluster;
-use crate::jobs::backups::{is_whole, is_whole_cloud};
 use anyhow::{Context, bail, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files, Repository, size};
@@ -56,38 +58,6 @@ async fn exists(pool: &Pool<Local>, image: &str) -> anyhow::Result<bool> {
         Err(Errno::ENOENT) => Ok(false),
         Err(e) => Err(e).with_context(|| format!("cannot look for {image}")),
     }
-}
-
-/// The records that a restore of the whole cloud begins with: the named ones, or else the newest.
-pub fn whole_cloud<'b>(all: &'b [Backup], named: Option<&'b Backup>) -> anyhow::Result<&'b Backup> {
-    let is_of_cloud = |backup: &&Backup| is_whole_cloud(backup);
-    let advice = if all.iter().any(is_whole) && !all.iter().any(is_whole_cloud) {
-        ". For its backups of `storage`, start a cluster, and run `loligo backup restore-all` there"
-    } else {
-        ""
-    };
-
-    match named {
-        Some(named) => {
-            Some(named).filter(is_of_cloud).context("that is no backup of a whole cloud's records")
-        }
-        None => all
-            .iter()
-            .rfind(is_of_cloud)
-            .with_context(|| format!("the store has no backup of a whole cloud{advice}")),
-    }
-}
-
-/// The records that `restore-all` begins with. A run of `cloud` goes before a newer one of `storage`, which
-/// would leave the cloud's disks out.
-pub fn whole_run<'b>(all: &'b [Backup], named: Option<&'b Backup>) -> anyhow::Result<&'b Backup> {
-    if let Some(named) = named {
-        ensure!(is_whole(named), "that is no backup of the records in a run of `cloud` or `storage`");
-        return Ok(named);
-    }
-
-    let newest = |test: fn(&Backup) -> bool| all.iter().rfind(|backup| test(backup));
-    newest(is_whole_cloud).or(newest(is_whole)).context("the store has no backup of `cloud` or `storage`")
 }
 
 impl Restorer<'_> {

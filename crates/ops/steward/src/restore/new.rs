@@ -10,7 +10,7 @@ use super::new_volumes::{Boot, NewVolumes, VolumePlan, find_key, name_volumes};
 use super::observer::{Declined, Observer};
 use super::plan::Request;
 use super::report::{Report, Restored};
-use super::{Restorer, disks, machine};
+use super::{Restorer, disks, machine, quotas};
 use crate::cloud::{self, await_status, items, text};
 use crate::contents::is_generated;
 use crate::saved;
@@ -24,10 +24,11 @@ use cloud_api::network::ports::Port;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::{Api, ServerAction};
 use runtime::say;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use steward_core::restores::{Created, NAME_CHARS_MAX, free_name};
 
 /// What the user has chosen.
+#[derive(Clone, Copy)]
 pub struct NewOptions<'a> {
     /// The user's session. Its project gets the new one.
     pub api: &'a Api,
@@ -35,6 +36,8 @@ pub struct NewOptions<'a> {
     pub device: Option<&'a str>,
     pub name: Option<&'a str>,
     pub is_stopped: bool,
+    /// The id or name of the network for the cards whose saved network cannot be used.
+    pub network: Option<&'a str>,
 }
 
 pub struct Blueprint<'a> {
@@ -87,12 +90,18 @@ impl<'a> Blueprint<'a> {
         };
 
         let devices = if backup.item.kind == Kind::Server && options.device.is_none() {
-            blueprint.server = Some(ServerPlan::of(files, options, admin).await?);
+            let server = ServerPlan::of(files, options, admin).await?;
+            server.check_networks(&blueprint.machine, &blueprint.audit, observer).await?;
+            blueprint.server = Some(server);
             Vec::from_iter(items(&settings["devices"]).iter().map(text))
         } else {
             ensure!(
                 !options.is_stopped,
                 Declined::because("only a server can stay stopped, and this becomes a volume")
+            );
+            ensure!(
+                options.network.is_none(),
+                Declined::because("only a server has a network, and this becomes a volume")
             );
             let only = disks(files).next().map(|(node, _)| node.name.as_str());
             let device =
@@ -178,6 +187,30 @@ impl<'a> Blueprint<'a> {
         }
     }
 
+    async fn check_quotas(&self) -> anyhow::Result<()> {
+        let mut volume_gib = BTreeMap::<String, Vec<u64>>::new();
+        for plan in &self.volumes {
+            let volume_type = match self.new_volumes().find_type(plan.saved).await? {
+                Some(volume_type) => volume_type,
+                None => self.user.default_volume_type().await?,
+            };
+            volume_gib.entry(volume_type.name).or_default().push(plan.size_gib());
+        }
+
+        quotas::check(self.user, self.server.as_ref().map(|server| &server.flavor), volume_gib).await
+    }
+
+    /// For a dry run: names what the real one would leave out.
+    async fn foresee_losses(&self) -> anyhow::Result<()> {
+        for plan in &self.volumes {
+            self.new_volumes().foresee_losses(plan).await?;
+        }
+        if let Some(server) = &self.server {
+            server.foresee_losses(&self.machine, &self.audit, self.observer).await?;
+        }
+        Ok(())
+    }
+
     fn announce(&self, report: &Report) -> anyhow::Result<()> {
         for VolumePlan { node, name, .. } in &self.volumes {
             let project = &self.user.project;
@@ -247,15 +280,33 @@ impl<'a> Blueprint<'a> {
 }
 
 impl Restorer<'_> {
-    /// As a new volume or server of the session's project, for a command.
-    ///
-    /// Its login can be renewed, so the server comes last. A command that is killed leaves no empty server.
+    /// As a new volume or server, for a command.
     pub async fn as_new(&self, backup: &Backup, options: &NewOptions<'_>) -> anyhow::Result<()> {
         let files = self.repository.files(backup).await?;
         let admin = cloud::log_in(self.cluster.settings().await?.0.cloud.as_ref()).await?;
-        let blueprint = Blueprint::of(backup, &files, options, &admin, self.report).await?;
+        let deputy = Box::pin(self.appoint_deputy(&files, options, &admin, self.report)).await?;
+
+        let api = deputy.as_ref().map_or(options.api, |deputy| &deputy.api);
+        let restored = Box::pin(self.create(backup, &files, &NewOptions { api, ..*options }, &admin)).await;
+        if let Some(deputy) = deputy {
+            deputy.dismiss(self.report).await;
+        }
+        restored
+    }
+
+    /// A command's login can be renewed, so the server comes last. One that is killed leaves no empty server.
+    async fn create(
+        &self,
+        backup: &Backup,
+        files: &Files,
+        options: &NewOptions<'_>,
+        admin: &Api,
+    ) -> anyhow::Result<()> {
+        let blueprint = Blueprint::of(backup, files, options, admin, self.report).await?;
         blueprint.volumes.iter().try_for_each(|volume| self.repository.check_disk(volume.node))?;
+        blueprint.check_quotas().await?;
         if self.is_dry_run {
+            Box::pin(blueprint.foresee_losses()).await?;
             return blueprint.announce(self.report);
         }
 
@@ -267,7 +318,7 @@ impl Restorer<'_> {
         if let Err(error) = fill.await {
             // Half a volume must not pass for a whole one.
             let project = options.api.project.as_str();
-            let leftovers = Leftovers { cluster: self.cluster, api: &admin, project, created: &created };
+            let leftovers = Leftovers { cluster: self.cluster, api: admin, project, created: &created };
             match leftovers.remove().await {
                 Ok(true) => {}
                 Ok(false) => say::aside(&format!("the volumes named {UNFINISHED:?} may be in use, and stay")),
@@ -302,7 +353,7 @@ impl Restorer<'_> {
                 .act_on_server(&id, ServerAction::Start)
                 .await
                 .context("the new server was not started")?;
-            await_status(&admin, &id, |server| server.status.as_str(), "active").await?;
+            await_status(admin, &id, |server| server.status.as_str(), "active").await?;
         }
         Ok(())
     }

@@ -5,8 +5,9 @@
 
 use super::audit::{Audit, Successor, attempt, comparable_port, port_label};
 use super::leftovers::unless_gone;
-use super::observer::Observer;
+use super::observer::{Declined, Observer};
 use crate::cloud::{items, text};
+use anyhow::{bail, ensure};
 use backup_api::saved::Card;
 use cloud_api::IdOf;
 use cloud_api::network::floating::FloatingIp;
@@ -22,6 +23,7 @@ use steward_core::differences::Relation;
 use steward_core::restores::Created;
 
 const SECURITY: &str = "port_security_enabled";
+const NETWORK_IS_GONE: &str = "is gone, or is no longer shared with the project";
 /// Of the MAC addresses that the cloud makes. Another may be that of a physical machine.
 const MAC_PREFIX: &str = "fa:16:3e:";
 /// These need no more than the request.
@@ -41,6 +43,8 @@ pub struct NewPorts<'a> {
     pub observer: &'a dyn Observer,
     /// That of the new server to the saved one.
     pub relation: Relation,
+    /// The id or name of the network for the cards whose saved network cannot be used.
+    pub other_network: Option<&'a str>,
 }
 
 /// The work on one port.
@@ -48,30 +52,76 @@ struct NewPort<'a> {
     all: &'a NewPorts<'a>,
     saved: &'a Value,
     id: IdOf<Port>,
+    network: Network,
 }
 
 impl NewPorts<'_> {
-    /// A port like the saved one. `None` if the user can have none in its network.
+    /// How the card's port would be related to the saved one.
+    pub async fn relation_of(&self, card: &Card) -> anyhow::Result<Relation> {
+        let Some(original) = unless_gone(self.admin.show::<Port>(&card.port.as_str().into()).await)? else {
+            return Ok(Relation::Replacement);
+        };
+
+        // A port that its user has made outlives its server, and still has the addresses.
+        let is_waiting = original.device_id.is_empty() && self.is_own(&original.standard.project_id);
+        Ok(if self.relation == Relation::Replacement && is_waiting { Relation::Same } else { Relation::Copy })
+    }
+
+    /// An external network is visible to all, but takes only its owner's ports.
+    async fn takes_ports(&self, network: &Network) -> anyhow::Result<bool> {
+        let is_open = !network.external || network.shared || self.is_own(&network.standard.project_id);
+        Ok(is_open || self.user.backup_rights().await?.is_admin)
+    }
+
+    /// The saved network, or else the one that the user has named.
+    pub async fn choose_network(&self, saved: &Value) -> anyhow::Result<Network> {
+        let saved_id = text(&saved["network_id"]);
+        if let Some(network) = unless_gone(self.user.show::<Network>(&saved_id.into()).await)?
+            && self.takes_ports(&network).await?
+        {
+            return Ok(network);
+        }
+
+        let Some(wanted) = self.other_network else {
+            bail!(Declined {
+                reason: format!("the server needs another network, since {saved_id} {NETWORK_IS_GONE}"),
+                advice: "name one with --network",
+            });
+        };
+
+        let mut found = self.user.list::<Network>(&[]).await?;
+        found.retain(|network| network.id.as_str() == wanted || network.name == wanted);
+        ensure!(
+            found.len() <= 1,
+            Declined::because(format!("several networks are named {wanted:?}: give an id"))
+        );
+        if let Some(network) = found.pop()
+            && self.takes_ports(&network).await?
+        {
+            return Ok(network);
+        }
+        bail!(Declined::because(format!("the project can use no network {wanted:?}")))
+    }
+
+    /// A port like the saved one.
     pub async fn restore(
         &self,
         saved: &Value,
         card: &Card,
         created: &mut Created,
-    ) -> anyhow::Result<Option<Successor>> {
-        let original = unless_gone(self.admin.show::<Port>(&card.port.as_str().into()).await)?;
-
-        // A port that its user has made outlives its server, and still has the addresses.
-        let is_waiting = |port: &Port| port.device_id.is_empty() && self.is_own(&port.standard.project_id);
-        if self.relation == Relation::Replacement && original.as_ref().is_some_and(is_waiting) {
-            return Ok(Some(Successor { id: card.port.clone(), relation: Relation::Same }));
+    ) -> anyhow::Result<Successor> {
+        let relation = self.relation_of(card).await?;
+        if relation == Relation::Same {
+            return Ok(Successor { id: card.port.clone(), relation });
         }
-        let relation = if original.is_some() { Relation::Copy } else { Relation::Replacement };
 
-        let Some(id) = self.create(saved).await? else { return Ok(None) };
+        let network = self.choose_network(saved).await?;
+        let id = self.create(saved, &network).await?;
         created.ports.push(id.to_string());
         self.observer.created(created).await?;
 
-        let port = NewPort { all: self, saved, id };
+        let port = NewPort { all: self, saved, id, network };
+        port.explain("network_id", &format!("the network {NETWORK_IS_GONE}"));
         port.set_filters().await?;
         port.set_mac_address().await?;
         port.set_fixed_ips().await?;
@@ -80,32 +130,92 @@ impl NewPorts<'_> {
             port.set_dns_name(card).await?;
             port.bind_floating_ips(card).await?;
         }
-        Ok(Some(Successor { id: port.id.to_string(), relation }))
+        Ok(Successor { id: port.id.to_string(), relation })
     }
 
     fn is_own(&self, project: &str) -> bool {
         project == self.user.project.as_str()
     }
 
-    async fn create(&self, saved: &Value) -> anyhow::Result<Option<IdOf<Port>>> {
+    async fn create(&self, saved: &Value, network: &Network) -> anyhow::Result<IdOf<Port>> {
         let mut fields = Map::new();
-        for field in ["network_id", "name", "description", "admin_state_up"] {
+        for field in ["name", "description", "admin_state_up"] {
             fields.insert(field.into(), saved[field].clone());
         }
+        fields.insert("network_id".into(), network.id.as_str().into());
         fields.insert("security_groups".into(), json!([]));
         fields.insert("fixed_ips".into(), json!([]));
 
-        match self.user.recreate_port(fields).await {
-            Ok(id) => Ok(Some(id)),
-            Err(error) if matches!(error.status(), Some(403 | 404)) => {
-                let network = text(&saved["network_id"]);
-                let reason =
-                    format!("the network {network} is gone, or is no longer shared with the project");
-                self.observer.leave_out(&format!("the {}", port_label(saved)), &reason);
-                Ok(None)
-            }
-            Err(error) => Err(error.into()),
+        Ok(self.user.recreate_port(fields).await?)
+    }
+
+    /// Why a saved floating IP cannot lead to a new port.
+    async fn floating_ip_obstacle(&self, id: &str) -> anyhow::Result<Option<&'static str>> {
+        let floating = unless_gone(self.user.show::<FloatingIp>(&id.into()).await)?;
+        Ok(match floating.filter(|floating| self.is_own(&floating.standard.project_id)) {
+            None => Some("the project no longer has the floating IP"),
+            Some(floating) if floating.port_id.is_some() => Some("it leads to another port"),
+            Some(_) => None,
+        })
+    }
+
+    /// For a dry run: names what the card's new port would lack.
+    pub async fn foresee_losses(&self, saved: &Value, card: &Card) -> anyhow::Result<()> {
+        let relation = self.relation_of(card).await?;
+        if relation == Relation::Same {
+            return Ok(());
         }
+
+        let lose = |field: &str, reason: &str| {
+            self.observer.leave_out(&format!("the {field} of {}", port_label(saved)), reason);
+        };
+        let network = self.choose_network(saved).await?;
+        if saved["network_id"] != network.id.as_str() {
+            lose("network_id", &format!("the network {NETWORK_IS_GONE}"));
+        }
+        for group in items(&saved["security_groups"]).iter().map(text) {
+            if unless_gone(self.user.show::<Group>(&group.into()).await)?.is_none() {
+                lose("security_groups", &format!("the group {group} is gone"));
+            }
+        }
+
+        let has_pairs = !items(&saved["allowed_address_pairs"]).is_empty();
+        if has_pairs
+            && !self.is_own(&network.standard.project_id)
+            && !self.user.backup_rights().await?.is_admin
+        {
+            lose("allowed_address_pairs", "only the network's owner may set them");
+        }
+
+        // All else stays with an original that still exists.
+        if relation == Relation::Copy {
+            return Ok(());
+        }
+
+        let neighbours = self.admin.list::<Port>(&[("network_id", network.id.as_str())]).undecoded().await?;
+        let neighbours = items(&neighbours);
+        if neighbours.iter().any(|port| port["mac_address"] == saved["mac_address"]) {
+            lose("mac_address", "another port has it");
+        }
+        for fixed in items(&saved["fixed_ips"]) {
+            if !network.subnets.iter().any(|subnet| fixed["subnet_id"] == subnet.as_str()) {
+                lose("fixed_ips", "its subnet is gone");
+            } else if neighbours.iter().any(|port| items(&port["fixed_ips"]).contains(fixed)) {
+                lose("fixed_ips", "another port has it");
+            }
+        }
+        if !saved["trunk_details"].is_null() {
+            lose("trunk_details", "a trunk is not made anew");
+        }
+
+        let floating = card.floating_ips.iter().map(|floating| ("floating_ips", &floating.id));
+        let forwarded = card.port_forwardings.iter().map(|rule| ("port_forwardings", &rule.floating_ip));
+        for (field, id) in floating.chain(forwarded) {
+            if let Some(reason) = self.floating_ip_obstacle(id).await? {
+                lose(field, reason);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -213,13 +323,12 @@ impl NewPort<'_> {
             self.add_any_address(&mut granted, &fixed["subnet_id"]).await?;
         }
 
-        // Its subnets were replaced.
-        if granted.is_empty() && !saved.is_empty() {
-            let network = IdOf::<Network>::from(text(&self.saved["network_id"]));
-            let network = self.all.user.show(&network).undecoded().await?;
-            if let Some(subnet) = items(&network["subnets"]).first() {
-                self.add_any_address(&mut granted, subnet).await?;
-            }
+        // Its subnets were replaced, or its network.
+        if granted.is_empty()
+            && !saved.is_empty()
+            && let Some(subnet) = self.network.subnets.first()
+        {
+            self.add_any_address(&mut granted, &json!(subnet.as_str())).await?;
         }
         Ok(())
     }
@@ -243,8 +352,7 @@ impl NewPort<'_> {
         }
 
         // A project's ports may share a name, and this one would draw a part of the other's traffic.
-        let network = text(&self.saved["network_id"]);
-        let neighbours = self.all.user.list::<Port>(&[("network_id", network)]).await?;
+        let neighbours = self.all.user.list::<Port>(&[("network_id", self.network.id.as_str())]).await?;
         if neighbours.iter().any(|port| *name == port.dns_name) {
             self.explain("dns_name", "another port has it");
             return Ok(());
@@ -254,12 +362,8 @@ impl NewPort<'_> {
 
     /// A floating IP that the project still has, and that leads nowhere else.
     async fn free_floating_ip(&self, id: &str, field: &str) -> anyhow::Result<Option<IdOf<FloatingIp>>> {
-        let floating = unless_gone(self.all.user.show::<FloatingIp>(&id.into()).await)?;
-        match floating.filter(|floating| self.all.is_own(&floating.standard.project_id)) {
-            None => self.explain(field, "the project no longer has the floating IP"),
-            Some(floating) if floating.port_id.is_some() => self.explain(field, "it leads to another port"),
-            Some(floating) => return Ok(Some(floating.id)),
-        }
+        let Some(obstacle) = self.all.floating_ip_obstacle(id).await? else { return Ok(Some(id.into())) };
+        self.explain(field, obstacle);
         Ok(None)
     }
 

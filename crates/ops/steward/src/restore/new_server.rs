@@ -13,7 +13,7 @@ use crate::key_pair;
 use crate::saved::{self, SERVER_VERSION};
 use anyhow::{anyhow, bail, ensure};
 use backup::Files;
-use backup_api::saved::{Drive, DriveSource, Machine, Medium};
+use backup_api::saved::{Card, Drive, DriveSource, Machine, Medium};
 use cloud_api::IdOf;
 use cloud_api::compute::flavors::Flavor;
 use cloud_api::compute::hardware::CDS_MAX;
@@ -37,7 +37,9 @@ pub struct ServerPlan<'a> {
     admin: &'a Api,
     files: &'a Files,
     pub name: String,
-    flavor: IdOf<Flavor>,
+    pub flavor: Flavor,
+    /// As in [`NewOptions`].
+    network: Option<&'a str>,
     key_pair: Option<ServerKey>,
     relation: Relation,
     /// The saved one, unless another server has it.
@@ -74,7 +76,7 @@ impl<'a> Wishes<'a> {
     }
 }
 
-async fn find_flavor(api: &Api, saved_server: &Value) -> anyhow::Result<IdOf<Flavor>> {
+async fn find_flavor(api: &Api, saved_server: &Value) -> anyhow::Result<Flavor> {
     let wanted = text(&saved_server["flavor"]["original_name"]);
 
     // An administrator may use the private flavors of other projects, but must ask to see them.
@@ -86,7 +88,7 @@ async fn find_flavor(api: &Api, saved_server: &Value) -> anyhow::Result<IdOf<Fla
             api.project
         )));
     };
-    Ok(flavor.summary.id)
+    Ok(flavor)
 }
 
 fn empty_drives(machine: &Machine) -> impl Iterator<Item = &Drive> {
@@ -139,6 +141,7 @@ impl<'a> ServerPlan<'a> {
             files,
             name,
             flavor: find_flavor(user, saved).await?,
+            network: options.network,
             key_pair: key_pair::find(settings, user, is_level_4.then_some(admin)).await?,
             relation,
             hostname: non_empty(&saved[HOSTNAME]).filter(|_| is_free),
@@ -149,6 +152,54 @@ impl<'a> ServerPlan<'a> {
     fn saved(&self) -> &'a Value {
         let files: &'a Files = self.files;
         &files.manifest.settings["server"]
+    }
+
+    /// Each card with its saved port.
+    fn cards<'m>(&self, machine: &'m Machine) -> Vec<(&'m Card, &'a Value)> {
+        let files: &'a Files = self.files;
+        let ports = items(&files.manifest.settings["ports"]);
+        let with_port = |card: &'m Card| Some((card, ports.iter().find(|port| port["id"] == card.port)?));
+        machine.cards.iter().filter_map(with_port).collect()
+    }
+
+    fn ports<'p>(&'p self, audit: &'p Audit<'p>, observer: &'p dyn Observer) -> NewPorts<'p> {
+        let ServerPlan { user, admin, relation, network, .. } = *self;
+        NewPorts { user, admin, audit, observer, relation, other_network: network }
+    }
+
+    /// Refuses a server that would lack one of its cards.
+    pub async fn check_networks(
+        &self,
+        machine: &Machine,
+        audit: &Audit<'_>,
+        observer: &dyn Observer,
+    ) -> anyhow::Result<()> {
+        let ports = self.ports(audit, observer);
+        for (card, saved) in self.cards(machine) {
+            if ports.relation_of(card).await? != Relation::Same {
+                ports.choose_network(saved).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// For a dry run: names what the new server would lack.
+    pub async fn foresee_losses(
+        &self,
+        machine: &Machine,
+        audit: &Audit<'_>,
+        observer: &dyn Observer,
+    ) -> anyhow::Result<()> {
+        let is_hostname_taken = self.hostname.is_none() && non_empty(&self.saved()[HOSTNAME]).is_some();
+        if self.relation == Relation::Replacement && is_hostname_taken {
+            observer.leave_out(&format!("the {HOSTNAME} of the server"), "another server has it");
+        }
+
+        let ports = self.ports(audit, observer);
+        for (card, saved) in self.cards(machine) {
+            ports.foresee_losses(saved, card).await?;
+        }
+        Ok(())
     }
 
     /// Where each saved disk is now. The cloud makes some anew, under their former names.
@@ -264,7 +315,11 @@ impl<'a> ServerPlan<'a> {
             disk_config: saved["OS-DCF:diskConfig"].as_str(),
             skips_ephemeral_disk: saved["flavor"]["ephemeral"].as_u64() > Some(0),
             cds: empty_drives(machine).map(|_| None).collect(),
-            ..ServerSpec::new(&self.name, self.flavor.clone(), ServerDisks::Volumes(mappings.collect()))
+            ..ServerSpec::new(
+                &self.name,
+                self.flavor.summary.id.clone(),
+                ServerDisks::Volumes(mappings.collect()),
+            )
         }
     }
 
@@ -291,19 +346,15 @@ impl<'a> ServerPlan<'a> {
     ) -> anyhow::Result<()> {
         let settings = &self.files.manifest.settings;
         let saved_id = text(&self.saved()["id"]);
-        let ports = NewPorts { user: self.user, admin: self.admin, audit, observer, relation: self.relation };
+        let ports = self.ports(audit, observer);
         let mut now = Counterparts {
             server: Successor { id: String::new(), relation: self.relation },
             drives: self.drives(machine, created),
             ports: BTreeMap::new(),
         };
 
-        for card in &machine.cards {
-            let Some(saved) = items(&settings["ports"]).iter().find(|port| port["id"] == card.port) else {
-                continue;
-            };
-            now.ports
-                .extend(ports.restore(saved, card, created).await?.map(|port| (card.port.clone(), port)));
+        for (card, saved) in self.cards(machine) {
+            now.ports.insert(card.port.clone(), ports.restore(saved, card, created).await?);
         }
 
         let metadata = saved::texts(&self.saved()["metadata"]);

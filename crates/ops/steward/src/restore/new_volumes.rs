@@ -20,6 +20,8 @@ use steward_core::restores::{Created, NewVolume};
 
 /// The most image properties that one request can give a volume.
 const PROPERTIES_MAX: usize = 128;
+const TYPE_IS_GONE: &str = "the type is gone, or the project may no longer use it";
+const IN_NO_GROUP: &str = "a new volume is in no group";
 
 /// How a server boots from a volume.
 #[derive(Clone, Default)]
@@ -46,6 +48,16 @@ pub struct VolumePlan<'a> {
     pub boot: Boot,
     /// The saved disk was in another cluster, which may be lost.
     pub was_elsewhere: bool,
+}
+
+impl VolumePlan<'_> {
+    pub fn size_gib(&self) -> u64 {
+        match self.saved["size"].as_u64() {
+            // The image of an encrypted volume is larger by its header.
+            Some(gib) if self.settings.key.is_some() => gib.max(self.node.size / GIB),
+            _ => self.node.size.div_ceil(GIB).max(1),
+        }
+    }
 }
 
 /// The sealed key of an encrypted volume. Older backups lack it, but their volume may still have it.
@@ -76,16 +88,33 @@ pub struct NewVolumes<'a> {
 
 impl NewVolumes<'_> {
     /// The saved type, or one that has its name now. `None` leaves it to the project's default.
-    async fn find_type(&self, saved: &Value) -> anyhow::Result<Option<String>> {
+    pub async fn find_type(&self, saved: &Value) -> anyhow::Result<Option<VolumeType>> {
         let Some(name) = saved["volume_type"].as_str() else { return Ok(None) };
 
-        let types = self.user.list::<VolumeType>(&[("is_public", "None")]).await?;
-        let same = types.iter().find(|kind| saved["volume_type_id"] == kind.id.as_str());
-        if same.is_none() {
-            let cause = "the type is gone, or the project may no longer use it";
-            self.audit.explain(text(&saved["id"]), "volume_type_id", cause);
+        let mut types = self.user.list::<VolumeType>(&[("is_public", "None")]).await?;
+        let same = types.iter().position(|kind| saved["volume_type_id"] == kind.id.as_str());
+        let found = same.or_else(|| types.iter().position(|kind| kind.name == name));
+        if found.is_none() {
+            self.audit.explain(text(&saved["id"]), "volume_type_id", TYPE_IS_GONE);
         }
-        Ok(same.or_else(|| types.iter().find(|kind| kind.name == name)).map(|kind| kind.id.to_string()))
+        Ok(found.map(|position| types.swap_remove(position)))
+    }
+
+    /// For a dry run: names what the new volume would lack.
+    pub async fn foresee_losses(&self, plan: &VolumePlan<'_>) -> anyhow::Result<()> {
+        let saved = plan.saved;
+        let Some(id) = saved["id"].as_str() else { return Ok(()) };
+        let label = saved::volume_label(saved);
+
+        if saved["volume_type"].is_string() && self.find_type(saved).await?.is_none() {
+            self.observer.leave_out(&format!("the volume_type_id of {label}"), TYPE_IS_GONE);
+        }
+        if saved["group_id"].is_string()
+            && unless_gone(self.admin.show::<Volume>(&id.into()).await)?.is_none()
+        {
+            self.observer.leave_out(&format!("the group_id of {label}"), IN_NO_GROUP);
+        }
+        Ok(())
     }
 
     async fn try_create(
@@ -119,17 +148,13 @@ impl NewVolumes<'_> {
         boot: &Boot,
         created: &mut Created,
     ) -> anyhow::Result<()> {
-        let VolumePlan { node, saved, settings, .. } = plan;
+        let VolumePlan { saved, settings, .. } = plan;
         let volume_type = self.find_type(saved).await?;
         let mut spec = VolumeSpec {
             name: UNFINISHED,
             description: saved["description"].as_str(),
-            // The image of an encrypted volume is larger by its header.
-            size_gib: match saved["size"].as_u64() {
-                Some(gib) if settings.key.is_some() => gib.max(node.size / GIB),
-                _ => node.size.div_ceil(GIB).max(1),
-            },
-            volume_type: volume_type.as_deref(),
+            size_gib: plan.size_gib(),
+            volume_type: volume_type.as_ref().map(|kind| kind.id.as_str()),
             metadata: settings.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect(),
             availability_zone: saved["availability_zone"].as_str(),
             sealed_key: settings.key.as_deref(),
@@ -221,7 +246,7 @@ impl NewVolumes<'_> {
 
         let original = unless_gone(self.admin.show::<Volume>(&saved_id.into()).await)?;
         let relation = if original.is_some() { Relation::Copy } else { Relation::Replacement };
-        self.audit.explain(saved_id, "group_id", "a new volume is in no group");
+        self.audit.explain(saved_id, "group_id", IN_NO_GROUP);
         self.audit.volume(plan.saved, &Successor { id: new.id.clone(), relation }, new.name.as_deref()).await
     }
 }

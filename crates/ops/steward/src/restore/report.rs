@@ -46,6 +46,9 @@ pub struct Report {
     restored: RefCell<Vec<Restored>>,
     not_restored: RefCell<Vec<NotRestored>>,
     notes: RefCell<Vec<String>>,
+    /// The FSID of another cluster in which the restored cloud has disks.
+    #[serde(skip)]
+    pub(crate) other_cluster: RefCell<Option<String>>,
 }
 
 #[derive(Serialize)]

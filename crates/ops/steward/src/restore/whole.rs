@@ -10,7 +10,6 @@ use backup::bucket::MovedContainers;
 use backup_core::{Item, Kind};
 use futures_util::TryStreamExt;
 use levels::{Level, StorageLevel};
-use runtime::say;
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::restorable::DeployedEntries;
 use steward_core::{Check, Selector, keys};
@@ -52,14 +51,6 @@ impl Restorer<'_> {
         deployed: DeployedEntries,
     ) -> anyhow::Result<()> {
         let cluster = &records.snapshot.hostname;
-        if all.iter().any(|backup| backup.item.kind == Kind::Records && backup.snapshot.hostname != *cluster)
-        {
-            let time = records.snapshot.time;
-            say::aside(&format!(
-                "the store has backups of several clusters; this is {cluster}, as of {time}"
-            ));
-        }
-
         let files = self.repository.files(records).await?;
         let mut records_files = BTreeMap::new();
         for name in FILES {
@@ -84,6 +75,9 @@ impl Restorer<'_> {
         items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
 
         if !self.is_dry_run {
+            if *cluster != self.cluster.fsid() {
+                self.cluster.pause(cluster, &saved.keys).await?;
+            }
             crate::lost_snapshots::expect(self.cluster).await?;
         }
 
@@ -154,6 +148,11 @@ impl Restorer<'_> {
             "{failed} items are not restored, and the schedules wait for them: mend the causes above, and \
              repeat the command"
         );
-        self.missing_settings(&saved, deployed).await
+        self.missing_settings(&saved, deployed).await?;
+
+        if let Some(warning) = self.cluster.pause_warning().await? {
+            self.report.note(&warning);
+        }
+        Ok(())
     }
 }

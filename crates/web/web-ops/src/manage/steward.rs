@@ -19,6 +19,9 @@ pub const SCHEDULES_URL: &str = "/dashboard/manage/schedules";
 /// For the field of a secret in the form of an entry that has one.
 pub const KEPT_HINT: &str = "Leave it empty to keep the present one.";
 
+pub const PAUSED: &str = "This cluster is a restored copy, so its schedules and alerts are paused. If the \
+                          original cluster is gone for good, run \"loligo steward resume\".";
+
 /// The monitors raise `STEWARD_DOWN` when the lease is so many seconds old.
 const LEASE_AGE_MAX: i64 = 120;
 /// Enough for a round of the steward and its own time limits, and less than the server gives a request.
@@ -77,11 +80,13 @@ impl<'a> Steward<'a> {
     /// The page of a list, with warnings about the steward and about the entries that it cannot use.
     pub fn list_page<T: Entry>(&self, title: &str) -> Page {
         let absence = self.absence().map(|why| format!("These settings have no effect, since {why}."));
+        let pause = self.settings.pause_check().map(|_| PAUSED.to_owned());
         let refused = self.settings.refused.iter().filter_map(|(key, why)| {
             Some(format!("The entry {} is ignored: {why}.", key.strip_prefix(&T::key(""))?))
         });
 
-        let warnings = absence.into_iter().chain(refused).map(|text| Block::Notice(Tone::Warn, text));
+        let warnings =
+            absence.into_iter().chain(pause).chain(refused).map(|text| Block::Notice(Tone::Warn, text));
         warnings.fold(Page::new(title), Page::with)
     }
 
@@ -110,6 +115,9 @@ impl<'a> Steward<'a> {
         }
         if entry.field_of_level_5().is_some() && self.level().await? < StorageLevel::V5.number() {
             return Err(Fault::conflict("This needs format level 5. Finalize the upgrade first."));
+        }
+        if entry.field_of_level_6().is_some() && self.level().await? < StorageLevel::V6.number() {
+            return Err(Fault::conflict("This needs format level 6. Finalize the upgrade first."));
         }
         self.manager.set_key(&T::key(name), entry).await
     }

@@ -6,7 +6,7 @@ mod times;
 pub use super::steward::SCHEDULES_URL as URL;
 
 use super::manager::{LIVE, Manager, Outcome, table};
-use super::steward::{STORES_URL, Steward, now, outcome_cell, time_cell};
+use super::steward::{PAUSED, STORES_URL, Steward, now, outcome_cell, time_cell};
 use http_core::Fault;
 use schedule::{Retention, TimeZone};
 use steward_core::fs_schedules::FsPath;
@@ -66,12 +66,17 @@ async fn row(steward: &Steward<'_>, name: &str, schedule: &Schedule) -> Row {
     let selected = selection::describe(steward.manager, &schedule.select).await;
     let job = [describe_job(schedule)].into_iter().chain(selected);
     let kept = makes_copies(schedule.job).then(|| times::describe_retention(schedule.keep));
+    let next_run = if steward.settings.is_schedule_paused(name) {
+        Cell::badge("Paused", Tone::Warn)
+    } else {
+        time_cell(schedule.when.next_after(now(), &zone))
+    };
     let cells = [
         Cell::text(name),
         Cell::list(job.map(Cell::text)),
         Cell::list([times::describe_calendar(schedule)].into_iter().chain(kept).map(Cell::text)),
         last_run(steward, name, schedule.job),
-        time_cell(schedule.when.next_after(now(), &zone)),
+        next_run,
     ];
 
     let url = |page: &str| format!("{URL}/{}/{page}", escape(name));
@@ -259,6 +264,10 @@ pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outco
             edit(steward, visit, name, steward.settings.schedules.get(*name).ok_or_else(no_page)?).await
         }
         [name, "run"] if visit.is_post() && steward.settings.schedules.contains_key(*name) => {
+            if steward.settings.is_schedule_paused(name) {
+                return Err(Fault::conflict(PAUSED));
+            }
+
             let key = format!("{}{name}", keys::RUN);
             let request = runtime::System::random_u64();
             manager.change("run", "schedule", name, manager.set_key(&key, &request)).await?;

@@ -52,7 +52,7 @@ async fn name_of(api: &Api, selector: &Selector) -> Option<String> {
 fn label(selector: &Selector, name: Option<&str>) -> String {
     match selector {
         Selector::Cloud => "The whole cloud".to_owned(),
-        Selector::Storage => "All buckets and file systems, with their users".to_owned(),
+        Selector::Storage => "All buckets, file systems and RBD images, with their users".to_owned(),
         Selector::Records => "The cluster's records, without disks".to_owned(),
         Selector::Project(id) => format!("Project {}", name.unwrap_or(id)),
         Selector::Server(id) => format!("Server {}", name.unwrap_or(id)),
@@ -63,6 +63,7 @@ fn label(selector: &Selector, name: Option<&str>) -> String {
         Selector::Fs(name, path) if path == "/" => format!("File system {name}"),
         Selector::Fs(name, path) => format!("Folder {path} of {name}"),
         Selector::Bucket(name) => format!("Bucket {name}"),
+        Selector::Except(excluded) => format!("Except: {}", label(excluded, None)),
     }
 }
 
@@ -195,7 +196,7 @@ pub async fn fields(steward: &Steward<'_>, schedule: &Schedule) -> Result<Vec<Fi
 
     let hint = match schedule.job {
         Job::Drill => "For what has no box, such as tag:TAG for a tag that no server has yet.",
-        _ => "For what has no box, such as fs:NAME:/PATH or pool:POOL/NAMESPACE.",
+        _ => "For what has no box, such as fs:NAME:/PATH, pool:POOL/NAMESPACE or except:pool:POOL.",
     };
     fields.push(Field::text(TYPED, "Another selector").optional().about(&["selects nothing:"]).hint(hint));
     Ok(fields)

@@ -9,6 +9,7 @@ use crate::format::{bytes, escape};
 use crate::{Action, Block, Cell, Column, Field, Form, Live, Page, Row, Section, Table, Tone, Visit, Work};
 use backup_api::{Backup, Disk, Item, Kind, Mode, NewRestore, Restore, RestoreStatus, Restores};
 use cloud_api::compute::servers::{Server, ServerStatus};
+use cloud_api::network::networks::Network;
 use cloud_api::volume::volumes::Volume;
 use http_core::Fault;
 use std::time::Duration;
@@ -24,11 +25,12 @@ const IN_PLACE: &str = "\
     since is lost. They are replaced together when all data is read, so a restore that fails before that \
     changes nothing.";
 const NEW_SERVER: &str = "\
-    A new server is made in this project, with the saved hardware, key pair, networks and security groups. \
-    Each disk below becomes a new volume, and counts against the project's quotas. The server gets its \
-    former addresses and floating IPs if they are free.";
-const NEW_VOLUME: &str =
-    "A new volume is made in this project, and counts against its quotas. Nothing that exists is changed.";
+    A new server is made in the project that had it, with the saved hardware, key pair, networks and security \
+    groups. Each disk below becomes a new volume, and counts against that project's quotas. The server gets \
+    its former addresses and floating IPs if they are free.";
+const NEW_VOLUME: &str = "\
+    A new volume is made in the project that had it, and counts against its quotas. Nothing that exists is \
+    changed.";
 
 /// What a form is about.
 struct Subject<'b> {
@@ -130,6 +132,12 @@ impl<'b> Subject<'b> {
         let choices = [("stopped", "Leave it stopped"), ("running", "Start it")];
         fields.push(Field::select("power", "When it is restored", choices).value(power).hint(hint));
 
+        let mut networks = s.api.list::<Network>(&[]).await?;
+        networks.retain(|network| network.shared || network.standard.project_id == self.item.project_id);
+        let choices = networks.iter().map(|network| (network.id.as_str(), network.name.as_str()));
+        let network = Field::select("network", "If a saved network is gone", choices);
+        fields.push(network.or_else("Make no server").about(&["another network"]));
+
         let form = Form::new(visit, "Create server", fields).confirm(NEW_SERVER, self.disks());
         Ok((self.page("as a new server"), form))
     }
@@ -150,6 +158,7 @@ pub async fn form(s: &Session, visit: &Visit, backup: &Backup, mode: Mode, devic
             disk: subject.disk.map(|disk| disk.device.clone()),
             name: f.given("name").map(str::to_owned),
             stopped: f.get("power") == "stopped",
+            network: f.given("network").map(str::to_owned),
         };
         Ok(links::restore_url(&client::start_restore(s, &request).await?.id))
     })
