@@ -168,6 +168,9 @@ impl<R: Host> Image<R> {
         // What has gone meanwhile looked like holes.
         self.catch_up().await?;
         self.check_data_pool()?;
+        if !self.has_watch() {
+            self.check_remains().await?;
+        }
         self.check_readable(self.snap())?;
         if from != SnapId(0) {
             return self.check_readable(from);

@@ -63,6 +63,11 @@ impl<R: Host> Image<R> {
     }
 
     fn quick_read(&self, offset: u64, length: u64) -> Option<(Extent, Inside<R>)> {
+        // Only the slow path confirms a hole for a handle without a watch.
+        if !self.has_watch() {
+            return None;
+        }
+
         let x = self.only_piece(offset, length)?;
         if self.snap() == SnapId::HEAD && self.is_absent(x.object) || self.migration_source().is_some() {
             return None;

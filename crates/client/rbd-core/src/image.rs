@@ -142,6 +142,8 @@ impl<R: Host> Image<R> {
             is_unannounced: Cell::new(false),
             announcing: Gate::default(),
             generation: Cell::new(0),
+            misses: Cell::new(0),
+            confirmed_version: Cell::new(None),
             owner: Ownership::default(),
             map: ObjectMap::default(),
             changed: Signal::default(),

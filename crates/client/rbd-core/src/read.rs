@@ -76,15 +76,6 @@ impl<R: Host> Image<R> {
         }
     }
 
-    /// ENOENT if the snapshot or image that is read has been removed. A handle that was opened read-only
-    /// hears of no change, and gets zeros then. So whoever copies from one asks this after the last read.
-    pub async fn check_remains(&self) -> Result<(), Errno> {
-        if self.0.read_only {
-            self.reload().await?;
-        }
-        self.check_readable(self.snap())
-    }
-
     /// Repeats a read until nothing that it went by has changed under it.
     async fn confirmed<T>(&self, read: impl AsyncFn() -> Result<T, Errno>) -> Result<T, Errno> {
         loop {
@@ -111,6 +102,35 @@ impl<R: Host> Image<R> {
     /// Reads a range, cut off where the image ends. Gives the pieces in order, and the length that was read.
     pub async fn read_pieces(&self, offset: u64, length: u64) -> Result<(Vec<Piece>, u64), Errno> {
         let _pass = self.reading().await?;
+        if self.has_watch() {
+            return self.read_range(offset, length).await;
+        }
+
+        loop {
+            let misses = self.0.misses.get();
+            let generations = self.generations();
+            let found = self.read_range(offset, length).await;
+            if self.0.misses.get() == misses || matches!(found, Err(e) if e != Errno::ENOENT) {
+                return found;
+            }
+
+            // What was missing is a hole, unless it was removed, cut off, or looked for in a former parent.
+            self.check_remains().await?;
+            let (_, remaining) = self.image_range(offset, length)?;
+            let is_cut = found.as_ref().is_ok_and(|(_, read)| remaining < *read);
+            if !is_cut && self.generations() == generations {
+                return found;
+            }
+        }
+    }
+
+    /// Reads for a clone or a migration's target, which keeps this image's bytes from being removed.
+    async fn read_for_dependent(&self, offset: u64, length: u64) -> Result<(Vec<Piece>, u64), Errno> {
+        let _pass = self.reading().await?;
+        self.read_range(offset, length).await
+    }
+
+    async fn read_range(&self, offset: u64, length: u64) -> Result<(Vec<Piece>, u64), Errno> {
         let (offset, length) = self.image_range(offset, length)?;
         self.touch(false);
 
@@ -177,7 +197,10 @@ impl<R: Host> Image<R> {
         match bytes_of(self.rados().ask(self.read_request(&x)).await, x.length) {
             Ok(bytes) if bytes.is_empty() => Ok(Some(Vec::new())),
             Ok(bytes) => Ok(Some(vec![Piece { at: x.at, bytes }])),
-            Err(Errno::ENOENT) => self.check_data_pool().map(|()| None),
+            Err(Errno::ENOENT) => {
+                self.0.misses.update(|misses| misses + 1);
+                self.check_data_pool().map(|()| None)
+            }
             Err(e) => Err(e),
         }
     }
@@ -205,7 +228,7 @@ impl<R: Host> Image<R> {
             let length = length.min(overlap - image);
             // (The parent may be a clone, too.)
             let read: Boxed<'_, Result<(Vec<Piece>, u64), Errno>> =
-                Box::pin(parent.read_pieces(image, length));
+                Box::pin(parent.read_for_dependent(image, length));
             let (found, _) = read.await?;
             pieces.extend(found.into_iter().map(|p| Piece { at: x.at + inside + p.at, ..p }));
         }

@@ -117,6 +117,10 @@ pub(crate) struct Inner<R: Host> {
     pub announcing: Gate,
     /// Rises when a read under way may have looked in the wrong place: the parent or the lock has gone.
     pub generation: Cell<u64>,
+    /// Reads that have not found their object.
+    pub misses: Cell<u64>,
+    /// The header's version when it was last read to confirm a miss.
+    pub confirmed_version: Cell<Option<u64>>,
     pub owner: Ownership,
     pub map: ObjectMap,
     /// Somebody said something about the lock, or the header.

@@ -46,7 +46,7 @@ impl<R: Host> Image<R> {
         // The target uses each snapshot as a clone does. A removal that was on its way during `prepare` can
         // have moved one to the trash, but cannot free its bytes.
         for snap in header.snaps.values_mut() {
-            snap.info.child_count += 1;
+            snap.info.child_count = snap.info.child_count.saturating_add(1);
         }
 
         let header = Rc::new(header);
