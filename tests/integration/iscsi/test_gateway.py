@@ -12,7 +12,7 @@ import pytest
 from harness.cluster import loligo, loligo_refuses
 from harness.iscsi import POOLS, SECRET, Gateway, add_login, export, make_pools, owner
 from harness.iscsi_initiator import CHECK_CONDITION, DATA_PROTECT, GOOD, UNIT_ATTENTION, Session, refusal, write_cdb
-from harness.process import Background, run, run_bytes
+from harness.process import Background, refused, run, run_bytes
 from harness.wait import LIMIT_SECONDS, wait_for
 
 AUTHENTICATION_FAILED = 0x0201
@@ -58,6 +58,14 @@ def disk(gateway, name):
 
 def login(gateway, iqn, user="alice", secret=SECRET, **options):
     return Session(gateway.port).login(iqn, user, secret, **options)
+
+
+def trash_unasked(image):
+    """Moves an image to the trash as stock's `rbd` does on stock's OSDs, which know no holds. Returns its id."""
+    image_id = json.loads(run("rbd info --format json", image))["id"]
+    run("rados -p disks rmomapkey rbd_trash", f"loligo_hold_{image_id}")
+    run("rbd trash mv", image)
+    return image_id
 
 
 def is_open(connection):
@@ -203,9 +211,44 @@ def test_qemu_writes_zeroes_and_compares_and_the_export_passes_to_no_later_image
     run("qemu-img compare -f raw -F raw source", f"rbd:{image}")
     wait_for("the last session to let the export go", lambda: owner(disk), None)
 
-    loligo("rbd rm", image)
+    trash_unasked(image)
     loligo("rbd create --size 1M", image)
     assert refusal(lambda: login(gateway, disk)).status == TARGET_REMOVED
+
+
+def test_no_command_destroys_an_exported_image(gateway, disk, image):
+    refused(16, "watchers", "rbd rm --no-progress", image)
+    refused(16, "busy", "rbd trash mv", image)
+
+    loligo("rbd snap create --no-progress", f"{image}@empty")
+    loligo("rbd export-diff --no-progress", image, "diff")
+    for command in [
+        f"rm {image}",
+        f"trash mv {image}",
+        f"snap rollback {image}@empty",
+        f"resize --allow-shrink --size 1M {image}",
+        f"import-diff diff {image}",
+        f"encryption format {image} luks1 diff",
+        f"migration prepare {image} {image}.new",
+    ]:
+        loligo_refuses(16, "is exported by iSCSI", f"rbd {command}")
+
+    loligo("iscsi export rm", disk)
+    loligo("rbd snap purge --no-progress", image)
+    run("rbd rm --no-progress", image)
+
+
+def test_writes_fail_while_the_image_is_in_the_trash(gateway, disk, image):
+    session = login(gateway, disk)
+    assert session.write(0, DATA) == GOOD
+
+    image_id = trash_unasked(image)
+    wait_for("writes to fail", lambda: session.write(0, DATA), CHECK_CONDITION)
+    assert session.read(0, 100) == DATA
+
+    run("rbd trash restore", f"disks/{image_id}")
+    wait_for("writes to succeed", lambda: session.write(0, DATA), GOOD)
+    session.logout()
 
 
 def test_a_full_pool_refuses_writes_and_still_takes_logins_reads_and_unmap(request, cluster, gateway, disk):

@@ -1,7 +1,7 @@
 //! Who can hold an RBD image, which actions destroy one, and what each action does about each holder.
 //!
 //! Ring 1. This crate only decides. `cloud_state::holders` finds the holders that the cloud's records show,
-//! and `backup::holders` those that RADOS shows. `docs/design/holders.md` has the reasons.
+//! and `rbd_core::holders` those that RADOS shows. `docs/design/holders.md` has the reasons.
 
 #![forbid(unsafe_code)]
 
@@ -104,6 +104,10 @@ listed_enum! {
         TrashStray,
     }
 }
+
+mod commands;
+
+pub use commands::Command;
 
 /// What an action does about a holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

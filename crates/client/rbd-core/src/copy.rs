@@ -45,8 +45,8 @@ impl<R: Host> Image<R> {
         piece: usize,
         progress: impl Fn(u64, u64),
     ) -> Result<(), Errno> {
-        let id = directory::create(pool, name, self.size(), how).await?;
-        new_image(pool, name, &id, async |to: &Image<R>| self.copy_into(to, piece, progress).await).await
+        let copy = async |to: &Image<R>| self.copy_into(to, piece, progress).await;
+        directory::create_filled(pool, name, self.size(), how, copy).await
     }
 
     /// The same into an image that is there, and new. EINVAL when it is too small, and for an encrypted
@@ -120,19 +120,15 @@ impl<R: Host> Image<R> {
             let before = |s: &&Snap| s.info.id <= self.snap() && s.info.namespace.kind == snap_ns::USER;
             let snaps: Vec<Snap> = header.snaps.values().filter(before).cloned().collect();
             let first = snaps.first().map_or(self.snap(), |s| s.info.id);
-            let id = directory::create(pool, name, header.size_at(first)?, how).await?;
-
-            let parent = self.parent().filter(|_| !flatten);
-            if let Some(parent) = &parent {
-                let is_old = header.op_features & op_feature::CLONE_CHILD == 0;
-                let overlap = header.overlap_at(first);
-                if let Err(e) = parent.attach(pool, &id, parent.snap(), overlap, is_old).await {
-                    directory::remove_parts(pool, name, &id).await?;
-                    return Err(e);
-                }
-            }
+            let parent = if flatten { None } else { self.parent() };
 
             let copy = async |to: &Image<R>| {
+                if let Some(parent) = &parent {
+                    let is_old = header.op_features & op_feature::CLONE_CHILD == 0;
+                    parent.attach(pool, to.id(), parent.snap(), header.overlap_at(first), is_old).await?;
+                    to.reload().await?;
+                }
+
                 let mut from = SnapId(0);
                 let all = snaps.len() as u64 + 1;
                 for (i, snap) in snaps.iter().enumerate() {
@@ -151,7 +147,7 @@ impl<R: Host> Image<R> {
                 }
                 self.copy_metadata(to).await
             };
-            new_image(pool, name, &id, copy).await
+            directory::create_filled(pool, name, header.size_at(first)?, how, copy).await
         })
     }
 
@@ -231,23 +227,4 @@ impl<R: Host> Image<R> {
 
         Ok(())
     }
-}
-
-/// Fills an image that was just made, and removes it when that fails.
-async fn new_image<R: Host>(
-    pool: &Pool<R>,
-    name: &str,
-    id: &str,
-    fill: impl AsyncFnOnce(&Image<R>) -> Result<(), Errno>,
-) -> Result<(), Errno> {
-    let image = Image::open_id(pool, id, &Open::default()).await?;
-    let filled = fill(&image).await;
-    let closed = image.close().await;
-    let done = filled.and(closed);
-    if done.is_err() {
-        // (The first error is the one that matters. The rest can be removed by hand.)
-        let _ = directory::remove_image(pool, name, id, |_, _| ()).await;
-    }
-
-    done
 }

@@ -4,6 +4,7 @@
 //! done on threads of its own, while the client's thread goes on.
 
 use crate::LocalImage;
+use crate::holders::{self, Command};
 use luks::{Cost, Hash, Header, Kdf, LuksError, New, Volume, Work};
 use rados::Errno;
 use std::sync::Arc;
@@ -152,6 +153,7 @@ pub async fn format(
     };
     let new = New { version, key_size, align: image.header().layout.object_size() };
     image.check_encryptable(new.data_offset())?;
+    holders::check(image.pool(), image.id(), Command::Overwrite).await?;
 
     let made = heavy(move || {
         let mut random = |to: &mut [u8]| getrandom::fill(to).expect("the system has random bytes");

@@ -25,8 +25,8 @@ use std::future::Future;
 
 pub use rbd_core::{
     Create, Header, MapSeal, MapTrust, Mirror, Open, Piece, Quiesce, Snap, blocklist_name, diff, directory,
-    family, group, header, metadata, migration, names, notify, overrides, read, removal, shut_out, stats,
-    stream, sync,
+    family, group, header, holders, metadata, migration, names, notify, overrides, read, removal, shut_out,
+    stats, stream, sync,
 };
 
 /// An image on the client's thread.
@@ -119,7 +119,14 @@ impl Image {
 
     /// Changes the size.
     pub async fn resize(&self, size: u64) -> Result<(), Errno> {
-        self.with(async move |i| i.resize(size, true, |_, _| ()).await).await
+        self.with(async move |i| {
+            i.refresh().await?;
+            if size < i.header().size {
+                holders::check(i.pool(), i.id(), holders::Command::Shrink).await?;
+            }
+            i.resize(size, true, |_, _| ()).await
+        })
+        .await
     }
 
     /// Takes a snapshot.

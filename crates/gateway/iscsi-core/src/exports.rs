@@ -12,7 +12,7 @@ use types::Errno;
 
 /// The pool that holds the exports unless another is named. It has the CHAP secrets, so it is a pool of its
 /// own: whoever may use a pool of images, as compute hosts do, can read all of that pool.
-pub const DEFAULT_POOL: &str = "iscsi";
+pub const DEFAULT_POOL: &str = rbd_core::holders::EXPORTS_POOL;
 /// The most logins of one export.
 pub const MAX_LOGINS: usize = 64;
 /// How often a gateway may answer that a removed login still has I/O under way. It waits a second each time.

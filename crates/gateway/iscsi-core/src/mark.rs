@@ -2,50 +2,39 @@
 //!
 //! It is an xattr of the image's header, so no clone or copy inherits it. It is set after the export is
 //! added, and cleared before that is removed. The cloud's exports have none, since its records show them.
+//! A [hold](holders::hold) comes and goes with it.
 
-use crate::exports::DEFAULT_POOL;
 use crate::records::{Export, ImageRef};
-use crate::store::{Store, key};
 use messages::OsdFlags;
 use rados_core::{Op, Pool, Rados};
+pub use rbd_core::holders::is_exported;
+use rbd_core::holders::{self, EXPORT_MARK};
 use rbd_core::names;
 use types::Errno;
 
-const XATTR: &[u8] = b"loligo.iscsi_export";
+fn pool_of<R: Rados>(rados: &R, image: &ImageRef) -> Pool<R> {
+    Pool::new(rados.clone(), image.pool).in_namespace(image.namespace.clone())
+}
 
-async fn change<R: Rados>(rados: &R, image: &ImageRef, op: Op) -> Result<(), Errno> {
-    let pool = Pool::new(rados.clone(), image.pool).in_namespace(image.namespace.clone());
-    pool.operate(names::header(&image.id), op.with_flags(OsdFlags::FULL_TRY)).await.map(drop)
+async fn change<R: Rados>(pool: &Pool<R>, id: &str, op: Op) -> Result<(), Errno> {
+    pool.operate(names::header(id), op.with_flags(OsdFlags::FULL_TRY)).await.map(drop)
 }
 
 /// Marks an export's image.
 pub async fn set<R: Rados>(rados: &R, export: &Export) -> Result<(), Errno> {
-    let op = Op::write().assert_exists().set_xattr(XATTR, export.iqn.as_str().as_bytes());
-    change(rados, &export.image, op).await
+    let pool = pool_of(rados, &export.image);
+    let op = Op::write().assert_exists().set_xattr(EXPORT_MARK, export.iqn.as_str().as_bytes());
+    change(&pool, &export.image.id, op).await?;
+    holders::hold(&pool, &export.image.id).await
 }
 
 /// Removes the mark, if the image exists and has one.
 pub async fn clear<R: Rados>(rados: &R, export: &Export) -> Result<(), Errno> {
-    match change(rados, &export.image, Op::write().assert_exists().remove_xattr(XATTR)).await {
+    let pool = pool_of(rados, &export.image);
+    holders::release(&pool, &export.image.id).await?;
+
+    match change(&pool, &export.image.id, Op::write().assert_exists().remove_xattr(EXPORT_MARK)).await {
         Err(Errno::ENOENT | Errno::ENODATA) => Ok(()),
         cleared => cleared,
-    }
-}
-
-/// True if the image with this RBD id has an export, as far as this client can tell.
-pub async fn is_exported<R: Rados>(pool: &Pool<R>, id: &str) -> Result<bool, Errno> {
-    match pool.get_xattr(names::header(id), XATTR).await {
-        Err(Errno::ENODATA) => {}
-        mark => return mark.map(|_| true),
-    }
-
-    // Releases up to 0.5 set no mark.
-    let Some(exports) = pool.rados.map().pool_by_name(DEFAULT_POOL) else { return Ok(false) };
-    let store = Store { pool: Pool::new(pool.rados.clone(), exports) };
-    let namespace = String::from_utf8_lossy(&pool.nspace).into_owned();
-    let image = ImageRef { pool: pool.id, namespace, id: id.to_owned(), name: String::new() };
-    match store.value(key::image(&image)).await {
-        Err(Errno::EPERM | Errno::EACCES) => Ok(false),
-        iqn => Ok(iqn?.is_some()),
     }
 }

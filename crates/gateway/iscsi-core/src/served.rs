@@ -9,7 +9,7 @@ use crate::target::Target;
 use bytes::Bytes;
 use messages::OsdFlags;
 use rados_core::{Host, Pool};
-use rbd_core::sync::Flights;
+use rbd_core::sync::{Flights, within};
 use rbd_core::{Image, Open, directory};
 use scsi::{Completion, Disk, Io, IoId};
 use std::cell::{Cell, RefCell};
@@ -24,6 +24,8 @@ const MAX_ACTIVE: usize = 16 << 20;
 /// outlives a session that is aborted or dropped.
 const MAX_QUEUED: usize = 64 << 20;
 const REFRESH_RETRY: Duration = Duration::from_secs(1);
+/// Nobody tells an image's clients of its move to the trash, so the gateway looks there this often.
+const TRASH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What I/O counts against those limits.
 fn weight(io: &Io) -> usize {
@@ -53,6 +55,8 @@ pub(crate) struct Served<R: Host> {
     /// I/O may complete while it is started; the outer call then goes on with the queue.
     is_starting: Cell<bool>,
     flights: Flights,
+    /// The image has gone to the trash since it was opened. Writes fail, since they would vanish with it.
+    is_trashed: Cell<bool>,
 }
 
 /// The image's lock may be held by a fenced gateway. Breaking it here spares the first write a timeout, and
@@ -79,6 +83,15 @@ async fn check_not_trashed<R: Host>(image: &Image<R>) -> Result<(), Errno> {
     match directory::trash_entry(image.pool(), image.id()).await {
         Ok(_) => Err(Errno::ENOENT),
         Err(Errno::ENOENT) => Ok(()),
+        Err(e) => Err(e),
+    }
+}
+
+/// A move that was interrupted before the image lost its name has left the image in use.
+async fn is_trashed<R: Host>(image: &Image<R>) -> Result<bool, Errno> {
+    match directory::trash_entry(image.pool(), image.id()).await {
+        Ok(_) => Ok(directory::name_of(image.pool(), image.id()).await == Err(Errno::ENOENT)),
+        Err(Errno::ENOENT) => Ok(false),
         Err(e) => Err(e),
     }
 }
@@ -120,10 +133,25 @@ impl<R: Host> Served<R> {
             active: Cell::new(0),
             is_starting: Cell::new(false),
             flights: Flights::default(),
+            is_trashed: Cell::new(false),
         });
 
+        pool.rados.spawn(Served::follow_trash(Rc::downgrade(&served), image.clone()));
         pool.rados.spawn(Served::follow_size(Rc::downgrade(&served), image.size(), image, updates));
         Ok(served)
+    }
+
+    /// Notes when the image goes to the trash or comes back, until the image is closed.
+    async fn follow_trash(served: Weak<Served<R>>, image: Image<R>) {
+        let closed = || image.next_update(u64::MAX);
+        while within(image.pool().rados.sleep(TRASH_INTERVAL), closed()).await.is_none() {
+            let Ok(is_trashed) = is_trashed(&image).await else { continue };
+            let Some(served) = served.upgrade() else { return };
+            if served.is_trashed.replace(is_trashed) != is_trashed {
+                let news = if is_trashed { "in the trash, so writes fail" } else { "restored" };
+                tracing::warn!("{}: the image is {news}", served.iqn);
+            }
+        }
     }
 
     /// Tells the disk when the image grows or shrinks, until the image is closed.
@@ -181,6 +209,11 @@ impl<R: Host> Served<R> {
             let done = move |result| served.completed(id, flight, weight, result);
             match io {
                 Io::Store(reservations) => self.store(reservations, done),
+                Io::Write { .. } | Io::CompareAndWrite { .. } | Io::Deallocate { .. }
+                    if self.is_trashed.get() =>
+                {
+                    done(Ok(Completion::Failed));
+                }
                 io => image_io::start(&self.image, io, done),
             }
         }

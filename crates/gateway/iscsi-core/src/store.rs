@@ -13,7 +13,7 @@ use rados_core::pool::key_set;
 use rados_core::{Op, Pool, Rados};
 use types::Errno;
 
-const OBJECT: &str = "iscsi_exports";
+const OBJECT: &str = rbd_core::holders::EXPORTS_OBJECT;
 
 /// Names of keys.
 pub(crate) mod key {
@@ -35,7 +35,7 @@ pub(crate) mod key {
     }
 
     pub fn image(image: &ImageRef) -> String {
-        format!("image {} {} {}", image.pool.0, image.id, image.namespace)
+        rbd_core::holders::export_key(image.pool, &image.id, &image.namespace)
     }
 
     /// The prefix of the index keys of a CHAP user. Names have no spaces.

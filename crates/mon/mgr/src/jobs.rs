@@ -93,7 +93,7 @@ async fn work(
             flat.and(image.close().await)
         }
         Action::Remove => rbd::removal::remove_image(pool, name, id, progress).await,
-        Action::TrashRemove => directory::trash_remove(pool, id, false, progress).await,
+        Action::TrashRemove => rbd::removal::remove_from_trash(pool, id, false, progress).await,
         Action::MigrationExecute | Action::MigrationCommit | Action::MigrationAbort => Err(Errno::EOPNOTSUPP),
     }
 }

@@ -1,13 +1,11 @@
-//! The holders of an RBD image, as far as RADOS shows them.
+//! What keeps an action of the cloud or of a restore from an RBD image, as far as RADOS shows it.
 
 use image_holders::Verdict;
 pub use image_holders::{Action, Holder};
 use rados::{Errno, Pool, Rados};
-use rbd::{Header, directory, mirror, names};
-use types::rbd::{feature, snap_ns};
-
-/// The tag of RBD's own exclusive lock. Others are set by `rbd lock add`.
-const INTERNAL_LOCK: &[u8] = b"internal";
+pub(crate) use rbd::holders::has_mirror_snaps as is_mirrored;
+use rbd::holders::holds;
+use rbd::{Header, directory};
 
 /// A holder that keeps an action from an image.
 #[derive(Clone, Copy, Debug)]
@@ -45,42 +43,4 @@ pub async fn obstacle_by_id<R: Rados>(
         }
     }
     Ok(None)
-}
-
-async fn holds<R: Rados>(holder: Holder, pool: &Pool<R>, id: &str, header: &Header) -> Result<bool, Errno> {
-    use Holder::*;
-
-    Ok(match holder {
-        Migration => header.migration.is_some(),
-        MirrorPrimary => header.has(feature::NON_PRIMARY),
-        // Mirroring by a journal takes no snapshots, and the header does not show it.
-        MirrorCopy if header.has(feature::JOURNALING) => mirror::pool::image(pool, id).await?.is_some(),
-        MirrorCopy => is_mirrored(header),
-        Lock => !header.lock.lockers.is_empty() && header.lock.tag != INTERNAL_LOCK,
-        ManualExport => iscsi_core::mark::is_exported(pool, id).await?,
-        Watcher => is_open(pool, id).await?,
-        // They read without a watch.
-        Download | StoreBackup => false,
-        // The cloud has asked its records before it gave the job.
-        Guest | Attachment | Reservation | Export | ExportChange | Upload | Copy | Backup | NewSnapshot
-        | SnapshotReader | SnapshotRemoval | Overwrite | Move | Restore => false,
-    })
-}
-
-pub(crate) fn is_mirrored(header: &Header) -> bool {
-    header.snaps.values().any(|snap| snap.info.namespace.kind == snap_ns::MIRROR)
-}
-
-async fn is_open<R: Rados>(pool: &Pool<R>, id: &str) -> Result<bool, Errno> {
-    let watchers = pool.watchers(names::header(id)).await?;
-    if watchers.is_empty() {
-        return Ok(false);
-    }
-
-    // Mirror daemons only read a primary image. They are known by their watch of the pool's mirroring.
-    let daemons = match pool.watchers(names::MIRRORING).await {
-        Err(Errno::ENOENT | Errno::EPERM) => Vec::new(),
-        daemons => daemons?,
-    };
-    Ok(watchers.iter().any(|watcher| daemons.iter().all(|daemon| daemon.name != watcher.name)))
 }

@@ -177,16 +177,21 @@ async fn interrupted() -> i32 {
     }
 }
 
+/// Gives up the work when the program is told to end.
+pub async fn until_interrupted<T>(work: impl Future<Output = Result<T, Fail>>) -> Result<T, Fail> {
+    tokio::select! {
+        done = work => done,
+        code = interrupted() => Err(Fail { text: String::new(), code }),
+    }
+}
+
 /// Does something with an open image, and closes it, also when the program is told to end: others would wait
 /// for half a minute for a client that is gone.
 pub async fn closed<T>(
     image: &LocalImage,
     work: impl AsyncFnOnce(&LocalImage) -> Result<T, Fail>,
 ) -> Result<T, Fail> {
-    let done = tokio::select! {
-        done = work(image) => done,
-        code = interrupted() => Err(Fail { text: String::new(), code }),
-    };
+    let done = until_interrupted(work(image)).await;
     let closed = image.close().await.tried("rbd: error closing the image");
     // (The first error says more.)
     done.and_then(|done| closed.map(|()| done))

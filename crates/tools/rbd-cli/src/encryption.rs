@@ -2,8 +2,10 @@
 
 use super::call::Call;
 use super::fail::{Done, Fail, Tried, io_errno};
+use super::holders;
 use super::spec::{IMAGE, Names, Snap, Strict};
 use rbd::encryption::{self, Cipher, Passphrase, Version};
+use rbd::holders::Command;
 use std::io::Read;
 use types::Errno;
 
@@ -29,7 +31,9 @@ pub async fn format(call: &Call) -> Done {
     let cipher = if call.args.number("cipher-alg") == Some(0) { Cipher::Aes128 } else { Cipher::Aes256 };
     let passphrase = read(file)?;
     call.with_image(&names, false, async |image| {
-        encryption::format(image, version, cipher, passphrase).await.tried("rbd: encryption format error")
+        let failed = "rbd: encryption format error";
+        holders::check(image.pool(), image.id(), Command::Overwrite, failed).await?;
+        encryption::format(image, version, cipher, passphrase).await.tried(failed)
     })
     .await
 }

@@ -2,9 +2,11 @@
 
 use super::call::{Call, pool_name};
 use super::fail::{Done, Fail, Tried};
+use super::holders;
 use super::print::{Align, Fields, Form, Node, Progress, TextTable};
 use super::spec::{DEST_GROUP, GROUP, JOINED, MEMBER, Names, Snap, Strict};
 use rados::{Local, Pool};
+use rbd::holders::Command;
 use rbd::{directory, group};
 use types::{Errno, PoolId};
 
@@ -220,10 +222,15 @@ pub async fn snap_rollback(call: &Call) -> Done {
     let names = named_snap(call, &mut 0)?;
     let pool = call.pool(&names).await?;
     let progress = Progress::new(&call.args, "Rolling back to group snapshot");
-    let roll = async || {
-        let id = group::id_of(&pool, &names.image).await?;
-        let snap = group::snap_named(&pool, &id, &names.snap).await?;
-        group::snap_rollback(&pool, &snap, |done, all| progress.step(done, all)).await
+    let failed = "rbd: rollback group to snapshot failed";
+    let roll = async {
+        let id = group::id_of(&pool, &names.image).await.tried(failed)?;
+        let snap = group::snap_named(&pool, &id, &names.snap).await.tried(failed)?;
+        for part in &snap.parts {
+            let its_pool = Pool { id: PoolId(part.pool), ..pool.clone() };
+            holders::check(&its_pool, &part.id, Command::Overwrite, failed).await?;
+        }
+        group::snap_rollback(&pool, &snap, |done, all| progress.step(done, all)).await.tried(failed)
     };
-    progress.end(roll().await).tried("rbd: rollback group to snapshot failed")
+    progress.end(roll.await)
 }

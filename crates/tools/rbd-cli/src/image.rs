@@ -2,10 +2,12 @@
 
 use super::call::Call;
 use super::fail::{Done, Fail, Tried};
-use super::mirror;
 use super::print::Progress;
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
+use super::{holders, mirror};
 use rados::{Local, Pool, Rados};
+use rbd::holders::Command;
+use rbd::mirror::NEEDS_LOCK;
 use rbd::{Create, directory, removal};
 use runtime::say::aside;
 use types::rbd::feature;
@@ -37,10 +39,6 @@ pub async fn how(call: &Call, pool: &Pool<Local>, like: Option<Create>) -> Resul
         return Err(Fail::new(Errno::EOPNOTSUPP, "rbd: images of format 1 cannot be made"));
     }
 
-    if let Some(mode) = args.text("mirror-image-mode") {
-        mirror::check_new(call, pool, mode).await?;
-    }
-
     let by_size = || args.number("object-size").map(|size| (size as f64).log2().round() as u64);
     if let Some(order) = args.number("order").or_else(by_size) {
         how.order = u8::try_from(order).unwrap_or(u8::MAX).max(1);
@@ -49,6 +47,13 @@ pub async fn how(call: &Call, pool: &Pool<Local>, like: Option<Create>) -> Resul
     how.features = args.number("image-feature").unwrap_or(how.features);
     if args.is("image-shared") {
         how.features &= !ONE_WRITER;
+    }
+
+    if let Some(mode) = args.text("mirror-image-mode") {
+        mirror::check_new(call, pool, mode).await?;
+        if how.features & feature::EXCLUSIVE_LOCK == 0 {
+            return Err(Fail::wrong(NEEDS_LOCK));
+        }
     }
 
     if args.is("stripe-unit") || args.is("stripe-count") {
@@ -154,7 +159,15 @@ pub async fn remove(call: &Call) -> Done {
     let pool = call.pool(&names).await?;
     let progress = Progress::new(&call.args, "Removing image");
     let removed = removal::remove(&pool, &names.image, |done, all| progress.step(done, all)).await;
-    progress.end(removed).map_err(|e| not_removed(e, "rbd: delete error"))
+    let Err(e) = progress.end(removed) else { return Ok(()) };
+
+    if e == Errno::EBUSY
+        && let Ok(id) = directory::id_of(&pool, &names.image).await
+        && let Some(refusal) = holders::explain_removal(&pool, &id).await
+    {
+        return Err(refusal);
+    }
+    Err(not_removed(e, "rbd: delete error"))
 }
 
 /// Why an image stays.
@@ -220,6 +233,10 @@ pub async fn resize(call: &Call) -> Done {
         if image.size() > size && !args.is("allow-shrink") {
             return Err(Fail::wrong("shrinking an image is only allowed with the --allow-shrink flag"));
         }
+        if image.size() > size {
+            holders::check(image.pool(), image.id(), Command::Shrink, "rbd: resize error").await?;
+        }
+
         let progress = Progress::new(args, "Resizing image");
         let step = |done, all| progress.step(done, all);
         progress.end(image.resize(size, args.is("allow-shrink"), step).await).tried("rbd: resize error")
@@ -239,7 +256,11 @@ pub async fn feature(call: &Call, on: bool) -> Done {
     let bits =
         feature::named(&wanted.join(",")).ok_or_else(|| Fail::usage("the argument for option is invalid"))?;
     call.with_image(&names, false, async |image| {
-        image.update_features(bits, on).await.tried("rbd: failed to update image features")
+        let failed = "rbd: failed to update image features";
+        if !on && bits & feature::EXCLUSIVE_LOCK != 0 && image.mirror().await.tried(failed)?.is_some() {
+            return Err(Fail::wrong(NEEDS_LOCK).and(failed));
+        }
+        image.update_features(bits, on).await.tried(failed)
     })
     .await
 }

@@ -1,16 +1,18 @@
 //! `rbd import`, `rbd import-diff`.
 
-use super::call::{Call, closed};
+use super::call::{Call, until_interrupted};
 use super::export::path;
 use super::fail::{Done, Fail, Tried, io_errno};
+use super::holders;
 use super::image::how;
 use super::print::Progress;
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
 use super::undo::Undo;
 use bytes::Bytes;
 use rados::{Local, Pool};
+use rbd::holders::Command;
 use rbd::stream::{self, DIFFS, IMAGE as BANNER, Property, Record, Version, runs};
-use rbd::{Create, LocalImage, Open, directory};
+use rbd::{Create, LocalImage, directory};
 use runtime::escaped;
 use runtime::say::aside;
 use std::fs::File;
@@ -234,27 +236,21 @@ struct Import<'a> {
 }
 
 impl Import<'_> {
-    /// Makes the image, fills it, and removes it when that fails.
+    /// Makes the image, fills it, and then names it.
     async fn fill(
         &self,
         size: u64,
         how: &Create,
         work: impl AsyncFnOnce(&LocalImage) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
-        if let Err(e) = directory::create(self.pool, self.name, size, how).await {
-            aside("rbd: image creation failed");
-            return Err(e);
-        }
+        let mut failure = "rbd: image creation failed";
+        let fill = async |image: &LocalImage| {
+            failure = "rbd: failed to import image";
+            until_interrupted(async { work(image).await.tried("") }).await.map_err(|f| f.errno())
+        };
 
-        let image = LocalImage::open(self.pool, self.name, &Open::default()).await?;
-        let done = closed(&image, async |image| work(image).await.tried("")).await.map_err(|f| f.errno());
-        if done.is_err() {
-            aside("rbd: failed to import image");
-            // (The first error is the one that matters.)
-            let _ = directory::remove(self.pool, self.name, |_, _| ()).await;
-        }
-
-        done
+        let done = directory::create_filled(self.pool, self.name, size, how, fill).await;
+        done.inspect_err(|_| aside(failure))
     }
 
     /// The bytes alone. How many come from a pipe shows only at its end.
@@ -366,6 +362,8 @@ pub async fn import_diff(call: &Call) -> Done {
     let failed = "rbd: import-diff failed";
     let piece = args.number("sparse-size").unwrap_or(PIECE);
     call.with_image(&names, false, async |image| {
+        holders::check(image.pool(), image.id(), Command::Patch, failed).await?;
+
         let opened = Source::open(&path);
         let mut source =
             opened.map_err(|e| Fail::new(e, format!("rbd: error opening {path}")).and(failed))?;

@@ -15,6 +15,7 @@ mod export;
 mod fail;
 mod group;
 mod help;
+mod holders;
 mod image;
 mod import;
 mod info;

@@ -2,10 +2,12 @@
 
 use super::call::{Call, closed, pool_name};
 use super::fail::{Done, Fail, Tried};
+use super::holders;
 use super::image::named;
 use super::print::{Fields, Form, Node, Progress, byte_u, say, table, truth};
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
 use rados::Pool;
+use rbd::holders::Command;
 use rbd::{LocalImage, Open, group};
 use types::rbd::{SnapNamespace, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
@@ -220,6 +222,8 @@ pub async fn purge(call: &Call) -> Done {
 pub async fn rollback(call: &Call) -> Done {
     let (names, snap) = named_snap(call, Strict::No)?;
     call.with_image(&names, false, async |image| {
+        holders::check(image.pool(), image.id(), Command::Overwrite, "rbd: rollback failed").await?;
+
         let progress = Progress::new(&call.args, "Rolling back to snapshot");
         let rolled = image.snap_rollback(&snap, |done, all| progress.step(done, all)).await;
         progress.end(rolled).tried("rbd: rollback failed")

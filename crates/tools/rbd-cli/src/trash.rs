@@ -2,12 +2,13 @@
 
 use super::call::{Call, closed};
 use super::fail::{Done, Fail, Tried, errno_text};
+use super::holders;
 use super::image::{named, not_removed};
 use super::info::Origin;
 use super::print::{Fields, Form, Node, Progress, table};
 use super::spec::{IMAGE, Names, Snap, Strict};
 use rados::Rados;
-use rbd::{LocalImage, Open, directory};
+use rbd::{LocalImage, Open, directory, removal};
 use runtime::say::aside;
 use std::process::Command;
 use std::time::Duration;
@@ -55,8 +56,12 @@ pub async fn mv(call: &Call) -> Done {
         }
         _ => 0,
     };
-    let moved = directory::trash_move(&pool, &names.image, Duration::from_secs(delay)).await;
-    moved.tried("rbd: deferred delete error")
+
+    let failed = "rbd: deferred delete error";
+    if let Ok(id) = directory::id_of(&pool, &names.image).await {
+        holders::check(&pool, &id, rbd::holders::Command::Trash, failed).await?;
+    }
+    removal::move_to_trash(&pool, &names.image, Duration::from_secs(delay)).await.tried(failed)
 }
 
 /// `rbd trash list`
@@ -120,7 +125,8 @@ pub async fn remove(call: &Call) -> Done {
     let pool = call.pool(&names).await?;
     let progress = Progress::new(&call.args, "Removing image");
     let force = call.args.is("force");
-    let removed = directory::trash_remove(&pool, &id, force, |done, all| progress.step(done, all)).await;
+    let removed = removal::remove_from_trash(&pool, &id, force, |done, all| progress.step(done, all)).await;
+    let held = if removed == Err(Errno::EBUSY) { holders::explain_removal(&pool, &id).await } else { None };
     let is_restoring = removed == Err(Errno::EBUSY) && directory::is_being_restored(&pool, &id).await;
     let failed = removed.map_err(|e| match e {
         _ if is_restoring => {
@@ -131,7 +137,7 @@ pub async fn remove(call: &Call) -> Done {
                 "Deferment time has not expired, please use --force if you really want to remove the image";
             Fail::new(e, text)
         }
-        e => not_removed(e, "rbd: remove error"),
+        e => held.unwrap_or_else(|| not_removed(e, "rbd: remove error")),
     });
 
     // (Here stock's gives the reason first.)

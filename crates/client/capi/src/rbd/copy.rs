@@ -6,6 +6,7 @@ use crate::rbd::image::Opened;
 use crate::rbd::options::{CLONE_FORMAT, FLATTEN, Options};
 use crate::rbd::snaps::{Progress, progress};
 use ::rados::Errno;
+use ::rbd::holders::{self, Command};
 use ::rbd::{Create, LocalImage, Open};
 use std::ffi::c_int;
 
@@ -123,7 +124,10 @@ extern "C" fn rbd_copy_with_progress2(
         let id = to.wait(async |i| Ok(i.id().to_owned()))?;
         let there = ::rbd::on_thread(&to.pool);
         image.wait(async move |i| {
-            let to = LocalImage::open_id(&there(i.pool().rados.clone()), &id, &Open::default()).await?;
+            let pool = there(i.pool().rados.clone());
+            holders::check(&pool, &id, Command::Patch).await?;
+
+            let to = LocalImage::open_id(&pool, &id, &Open::default()).await?;
             let piece = to.header().layout.object_size() as usize;
             let copied = i.copy_into(&to, piece, progress(tell, arg)).await;
             to.close().await?;

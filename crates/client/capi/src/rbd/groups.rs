@@ -8,6 +8,7 @@ use crate::rbd::lists::{self, Record, record};
 use crate::rbd::snap_info::{check_size, free_sized};
 use crate::rbd::snaps::{Progress, progress, quiesce_of};
 use ::rados::{Errno, Local, Pool};
+use ::rbd::holders::{self, Command};
 use ::rbd::{directory, group};
 use std::ffi::{c_int, c_uint};
 use std::future::Future;
@@ -241,6 +242,10 @@ extern "C" fn rbd_group_snap_rollback_with_progress(
         let snap = snap.str()?.to_owned();
         named(io, name, async move |pool, group| {
             let snap = group::snap_named(&pool, &group, &snap).await?;
+            for part in &snap.parts {
+                let its_pool = Pool { id: types::PoolId(part.pool), ..pool.clone() };
+                holders::check(&its_pool, &part.id, Command::Overwrite).await?;
+            }
             group::snap_rollback(&pool, &snap, progress(tell, arg)).await
         })?;
         Ok(0)

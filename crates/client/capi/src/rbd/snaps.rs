@@ -4,6 +4,7 @@ use crate::ffi::{Arg, Given, Handle, Out, Text, answer};
 use crate::rbd::image::Opened;
 use crate::rbd::lists::{self, record};
 use ::rados::Errno;
+use ::rbd::holders::{self, Command};
 use ::rbd::{Quiesce, Snap};
 use std::ffi::{c_int, c_void};
 use types::SnapId;
@@ -186,12 +187,15 @@ extern "C" fn rbd_snap_rollback_with_progress(
     tell: Progress,
     arg: Arg,
 ) -> c_int {
-    named(image, name, async move |i, name| i.snap_rollback(&name, progress(tell, arg)).await)
+    named(image, name, async move |i, name| {
+        holders::check(i.pool(), i.id(), Command::Overwrite).await?;
+        i.snap_rollback(&name, progress(tell, arg)).await
+    })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_rollback(image: Handle<Opened>, name: Text) -> c_int {
-    named(image, name, async |i, name| i.snap_rollback(&name, |_, _| ()).await)
+    rbd_snap_rollback_with_progress(image, name, None, Arg::NONE)
 }
 
 #[unsafe(no_mangle)]
@@ -203,7 +207,13 @@ extern "C" fn rbd_resize2(
     arg: Arg,
 ) -> c_int {
     answer(|| {
-        image.get()?.wait(async move |i| i.resize(size, may_shrink, progress(tell, arg)).await)?;
+        image.get()?.wait(async move |i| {
+            i.refresh().await?;
+            if may_shrink && size < i.header().size {
+                holders::check(i.pool(), i.id(), Command::Shrink).await?;
+            }
+            i.resize(size, may_shrink, progress(tell, arg)).await
+        })?;
         Ok(0)
     })
 }

@@ -6,7 +6,7 @@ use crate::rbd::create::in_pool;
 use crate::rbd::lists::{self, Record, record};
 use crate::rbd::snaps::{Progress, progress, steps};
 use ::rados::{Errno, Rados};
-use ::rbd::directory;
+use ::rbd::{directory, removal};
 use std::ffi::{c_int, c_uint};
 use std::time::Duration;
 use types::Utime;
@@ -38,7 +38,7 @@ extern "C" fn rbd_trash_move(io: Handle<IoCtx>, name: Text, delay: u64) -> c_int
     answer(|| {
         let name = name.str()?.to_owned();
         let delay = Duration::from_secs(delay);
-        in_pool(io.get()?, async move |pool| directory::trash_move(&pool, &name, delay).await)?;
+        in_pool(io.get()?, async move |pool| removal::move_to_trash(&pool, &name, delay).await)?;
         Ok(0)
     })
 }
@@ -95,7 +95,7 @@ extern "C" fn rbd_trash_remove_with_progress(
 ) -> c_int {
     answer(|| {
         let id = id.str()?.to_owned();
-        let remove = async move |pool| directory::trash_remove(&pool, &id, force, steps(tell, arg)).await;
+        let remove = async move |pool| removal::remove_from_trash(&pool, &id, force, steps(tell, arg)).await;
         in_pool(io.get()?, remove).map(|()| 0)
     })
 }

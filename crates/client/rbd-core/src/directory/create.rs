@@ -1,13 +1,15 @@
 //! Making an image. One that is half made never opens by its name.
 
 use super::entries::{enter, id_op, ignore, make_id_object, remove_parts};
+use super::partial::{reclaim_name, remove_abandoned};
 use crate::header::Rbd;
 use crate::ids::name_of;
 use crate::layout::{Layout, ORDERS};
 use crate::names;
 use bytes::Bytes;
 use futures_util::future::join;
-use rados_core::{Op, Pool, Rados};
+use rados_core::op::Cmp;
+use rados_core::{Host, Op, Pool, Rados};
 use types::rbd::{feature, object_state};
 use types::{Errno, PoolId};
 
@@ -19,6 +21,8 @@ const ID_MAX: usize = 14;
 const VALIDATED: &[u8] = b"overwrite validated";
 /// An xattr of a header: the image has never had its name, and so holds nobody's data.
 pub(super) const UNFINISHED: &[u8] = b"loligo.unfinished";
+/// The value of [`UNFINISHED`] while the image's maker may finish it.
+const BEING_MADE: &[u8] = b"1";
 /// `rbd_default_features` of stock: layering, exclusive-lock, object-map, fast-diff, deep-flatten.
 pub const DEFAULT_FEATURES: u64 = feature::LAYERING
     | feature::EXCLUSIVE_LOCK
@@ -125,14 +129,15 @@ pub(crate) async fn create_as<R: Rados>(
     how: &Create,
     state: u8,
 ) -> Result<String, Errno> {
-    let id = reserve(pool, name, how).await?;
+    let id = reserve(pool, name, how, async || ()).await?;
     let map = make_map(pool, &id, size, how, state);
 
     // The header comes last: a listed image without one is known to be garbage.
     let made = async {
         let (named, map) = join(pool.operate(names::id(name), id_op(&id)), map).await;
         named.and(map)?;
-        make_header(pool, &id, size, how, Op::write().create(true)).await
+        make_header(pool, &id, size, how, Op::write().create(true)).await?;
+        check_listed(pool, &id).await
     };
 
     let Err(e) = made.await else { return Ok(id) };
@@ -141,40 +146,74 @@ pub(crate) async fn create_as<R: Rados>(
 }
 
 /// Makes an image that is listed and can be removed, but does not open by its name until [`finish`].
-pub(crate) async fn create_unfinished<R: Rados>(
+pub(crate) async fn create_unfinished<R: Host>(
     pool: &Pool<R>,
     name: &str,
     size: u64,
     how: &Create,
 ) -> Result<String, Errno> {
-    let id = reserve(pool, name, how).await?;
-    let create = Op::write().create(true).set_xattr(UNFINISHED, b"1");
-    let (header, map) =
-        join(make_header(pool, &id, size, how, create), make_map(pool, &id, size, how, object_state::NONE))
-            .await;
-
-    let Err(e) = header.and(map) else { return Ok(id) };
+    // A clone that has lost its name to this one would keep its parent's snapshot.
+    let id = reserve(pool, name, how, async || remove_abandoned(pool).await).await?;
+    let Err(e) = make_unfinished(pool, &id, size, how).await else { return Ok(id) };
     remove_parts(pool, name, &id).await?;
     Err(e)
 }
 
-/// ENOENT if the image was removed meanwhile.
+/// Makes the header, with the mark [`UNFINISHED`], and the object map.
+pub(super) async fn make_unfinished<R: Rados>(
+    pool: &Pool<R>,
+    id: &str,
+    size: u64,
+    how: &Create,
+) -> Result<(), Errno> {
+    let create = Op::write().create(true).set_xattr(UNFINISHED, BEING_MADE);
+    let header = make_header(pool, id, size, how, create);
+    let (header, map) = join(header, make_map(pool, id, size, how, object_state::NONE)).await;
+    header.and(map)
+}
+
+/// ENOENT if the image was removed meanwhile, and ECANCELED if another client has reclaimed its name.
 pub(crate) async fn finish<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Errno> {
     make_id_object(pool, name, id).await?;
-    pool.operate(names::header(id), Op::write().assert_exists().remove_xattr(UNFINISHED)).await?;
+
+    let unmark =
+        Op::write().assert_exists().cmp_xattr(UNFINISHED, Cmp::Eq, BEING_MADE).remove_xattr(UNFINISHED);
+    pool.operate(names::header(id), unmark).await?;
+    check_listed(pool, id).await
+}
+
+async fn check_listed<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
     ignore(Errno::EPERM, name_of(pool, id).await.map(drop))
 }
 
-/// Lists a new image, and gives its id. The entry leads to all other parts.
-async fn reserve<R: Rados>(pool: &Pool<R>, name: &str, how: &Create) -> Result<String, Errno> {
+/// Checks the name, the features and the data pool of a new image.
+pub(super) async fn prepare<R: Rados>(pool: &Pool<R>, name: &str, how: &Create) -> Result<(), Errno> {
     plan(pool, how)?;
     if name.is_empty() {
         return Err(Errno::EINVAL);
     }
 
-    validate(&Pool { id: how.data_pool.unwrap_or(pool.id), ..pool.clone() }).await?;
+    validate(&Pool { id: how.data_pool.unwrap_or(pool.id), ..pool.clone() }).await
+}
+
+/// Lists a new image, and gives its id. The entry leads to all other parts.
+async fn reserve<R: Rados>(
+    pool: &Pool<R>,
+    name: &str,
+    how: &Create,
+    after_reclaim: impl AsyncFnOnce(),
+) -> Result<String, Errno> {
+    prepare(pool, name, how).await?;
+
     let id = new_id(&pool.rados);
-    enter(pool, name, &id).await?;
+    match enter(pool, name, &id).await {
+        Err(Errno::EEXIST) => {
+            reclaim_name(pool, name).await?;
+            after_reclaim().await;
+            enter(pool, name, &id).await?;
+        }
+        entered => entered?,
+    }
     Ok(id)
 }
 

@@ -55,6 +55,11 @@ pub async fn list<R: Rados>(pool: &Pool<R>) -> Result<BTreeMap<String, String>, 
     listed(pool, names::DIRECTORY, "dir_list").await
 }
 
+/// The id that the directory has for a name. The image may not open by that name.
+pub(super) async fn listed_id<R: Rados>(pool: &Pool<R>, name: &str) -> Result<String, Errno> {
+    decoded(&pool.call(names::DIRECTORY, "rbd", "dir_get_id", &input(|e| e.put(name))).await?)
+}
+
 pub(super) fn names_op(method: &str, name: &str, id: &str) -> Op {
     Op::write().rbd(method, |e| {
         e.put(name);

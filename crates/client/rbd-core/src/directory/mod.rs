@@ -5,6 +5,7 @@
 mod create;
 mod entries;
 mod namespaces;
+mod partial;
 mod remove;
 mod trash;
 
@@ -12,6 +13,7 @@ pub use crate::ids::{id_of, name_of};
 pub use create::{Create, DEFAULT_FEATURES, create, validate};
 pub use entries::{list, rename};
 pub use namespaces::{namespace_create, namespace_exists, namespace_remove, namespaces};
+pub use partial::create_filled;
 pub use remove::{remove, remove_image, trash_purge, trash_remove};
 pub use trash::{is_being_restored, trash, trash_entry, trash_move, trash_move_as, trash_restore};
 

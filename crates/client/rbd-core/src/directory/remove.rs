@@ -4,6 +4,7 @@
 //! Removing it again by its name ends well.
 
 use super::entries::{check_not_renamed, ignore, remove_parts};
+use super::partial::{claim_if_partial, is_unfinished, remove_abandoned};
 use super::trash::{
     BY_USERS, TRASHED_BY_REMOVAL, end_mirroring, id_to_remove, restore, set_trash_state, state, trash,
     trash_entry, trash_move_by, unlist,
@@ -11,10 +12,10 @@ use super::trash::{
 use crate::header::{Header, Rbd, Snap};
 use crate::ids::{id_of, name_of};
 use crate::mirror::pool as mirroring;
-use crate::names;
 use crate::notify::ClientId;
 use crate::state::{Image, Open};
 use crate::sync::{Boxed, GoOn};
+use crate::{names, removal};
 use messages::OsdFlags;
 use rados_core::{Host, Op, Pool, Rados};
 use std::time::Duration;
@@ -172,8 +173,16 @@ async fn remove_content<R: Host, P: GoOn>(
         return Err(Errno::EBUSY);
     }
 
+    // The snapshots of a partial image are nobody's. Its writer has a watch for as long as it lives.
+    let mut is_partial = false;
+    if name.is_none() && is_unfinished(pool, id).await? {
+        check_closed(pool, id, None).await?;
+        is_partial = claim_if_partial(pool, id).await?;
+    }
+
     let stays = |Snap { info, .. }: &Snap| {
-        info.child_count > 0 || ![snap_ns::MIRROR, snap_ns::TRASH].contains(&info.namespace.kind)
+        let is_disposable = is_partial || [snap_ns::MIRROR, snap_ns::TRASH].contains(&info.namespace.kind);
+        info.child_count > 0 || !is_disposable
     };
     if header.snaps.values().any(stays) {
         // A user who may not remove the image hears that first. This write cannot succeed.
@@ -206,7 +215,7 @@ async fn remove_content<R: Host, P: GoOn>(
 
     let removed = async {
         let _operating = image.operate().await;
-        image.remove_user_snaps(|_| false).await?;
+        image.remove_user_snaps(|_| is_partial).await?;
         image.remove_mirror_snaps(|_| true).await?;
 
         // What follows cannot be undone, so all refusals come first.
@@ -299,12 +308,14 @@ pub async fn trash_remove<R: Host, P: GoOn>(
 }
 
 /// Removes those that users moved to the trash, and that may go by then. One that cannot go yet is tried
-/// again after the others: it may be the parent of one of them.
+/// again after the others: it may be the parent of one of them. Abandoned partial images go, too.
 pub async fn trash_purge<R: Host>(
     pool: &Pool<R>,
     by: Utime,
     progress: impl Fn(u64, u64),
 ) -> Result<(), Errno> {
+    remove_abandoned(pool).await;
+
     let mut old = trash(pool).await?;
     old.retain(|_, e| BY_USERS.contains(&e.source) && e.deferment_end_time.sec <= by.sec);
 
@@ -315,7 +326,7 @@ pub async fn trash_purge<R: Host>(
         let before = left.len();
         let mut failed = Ok(());
         for id in std::mem::take(&mut left) {
-            match trash_remove(pool, &id, true, |_, _| ()).await {
+            match removal::remove_from_trash(pool, &id, true, |_, _| ()).await {
                 Ok(()) | Err(Errno::ENOENT) => {
                     done += 1;
                     progress(done, all);

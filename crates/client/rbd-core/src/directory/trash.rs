@@ -2,14 +2,16 @@
 
 use super::create::UNFINISHED;
 use super::entries::{
-    check_not_renamed, decoded, enter, ignore, leave, listed, make_id_object, names_op, remove_id_object,
+    check_not_renamed, decoded, enter, ignore, leave, listed, listed_id, make_id_object, names_op,
+    remove_id_object,
 };
+use super::partial::is_partial;
 use crate::header::{Header, Rbd, input};
 use crate::ids::{id_of, name_of};
 use crate::migration::spec::Spec;
 use crate::mirror::pool as mirroring;
-use crate::names;
 use crate::notify::{ClientId, NOTIFY, News, read_response};
+use crate::{holders, names};
 use bytes::Bytes;
 use rados_core::{Op, Pool, Rados};
 use std::collections::BTreeMap;
@@ -43,9 +45,9 @@ pub(crate) async fn id_to_remove<R: Rados>(pool: &Pool<R>, name: &str) -> Result
         Ok(id) => return check_not_renamed(pool, name, &id).await.map(|()| id),
     }
 
-    let id: String = match pool.call(names::DIRECTORY, "rbd", "dir_get_id", &input(|e| e.put(name))).await {
+    let id = match listed_id(pool, name).await {
         Err(Errno::EPERM) => return Err(Errno::ENOENT),
-        listed => decoded(&listed?)?,
+        listed => listed?,
     };
 
     // Any other image that is listed so may be live under another name, as a restore's staging image is in
@@ -90,7 +92,7 @@ pub(super) async fn end_mirroring<R: Rados>(pool: &Pool<R>, id: &str) -> Result<
 }
 
 /// ESTALE if the entry has neither state.
-fn trash_state_op(id: &str, to: u8, from: u8) -> Op {
+pub(super) fn trash_state_op(id: &str, to: u8, from: u8) -> Op {
     Op::write().rbd("trash_state_set", |e| {
         e.put(id);
         e.u8(to);
@@ -158,18 +160,28 @@ pub(crate) async fn trash_move_by<R: Rados>(
         deferment_end_time: now + delay,
         state: state::MOVING,
     };
-    let add = Op::write().rbd("trash_add", |e| {
-        e.put(id);
-        e.put(&entry);
-    });
-    match pool.operate(names::TRASH, add).await {
+    let mut added = add_entry(pool, id, &entry).await;
+    if added == Err(Errno::EBUSY) {
+        // The hold is for clients that do not ask for holders. The caller has asked, and goes on.
+        holders::release(pool, id).await?;
+        added = add_entry(pool, id, &entry).await;
+    }
+    match added {
         Err(Errno::EEXIST) => take_over_move(pool, id, &entry).await?,
-        added => drop(added?),
+        added => added?,
     }
 
     unlist(pool, name, id).await?;
     // (Somebody may have emptied the trash meanwhile.)
     ignore(Errno::ENOENT, set_trash_state(pool, id, state::NORMAL, state::MOVING).await)
+}
+
+pub(super) async fn add_entry<R: Rados>(pool: &Pool<R>, id: &str, entry: &TrashImage) -> Result<(), Errno> {
+    let add = Op::write().rbd("trash_add", |e| {
+        e.put(id);
+        e.put(entry);
+    });
+    pool.operate(names::TRASH, add).await.map(drop)
 }
 
 /// Replaces the entry that an interrupted move has left, if the old or the new one is a removal's. Otherwise
@@ -218,11 +230,16 @@ pub(crate) async fn cancel_move<R: Rados>(
 }
 
 /// Takes an image out of the trash; an empty name is the one that it had. EINVAL for a migration's source,
-/// and EBUSY for an image whose move or removal has begun and not ended.
+/// and EBUSY for a partial image, or one whose move or removal has begun and not ended.
 pub async fn trash_restore<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> Result<(), Errno> {
-    if trash_entry(pool, id).await?.source == TRASHED_BY_MIGRATION {
+    let entry = trash_entry(pool, id).await?;
+    if entry.source == TRASHED_BY_MIGRATION {
         return Err(Errno::EINVAL);
     }
+    if is_partial(pool, id, &entry).await? {
+        return Err(Errno::EBUSY);
+    }
+
     restore(pool, id, name).await
 }
 

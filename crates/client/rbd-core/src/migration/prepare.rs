@@ -5,6 +5,7 @@
 
 use crate::directory::{self, Create};
 use crate::header::Header;
+use crate::holders;
 use crate::migration::clones::{hand_over_clones, move_group};
 use crate::migration::end::{remove_content, remove_header, take_back, trash_source};
 use crate::migration::pair::{Error, MIRRORED, Pair, Side, refuse};
@@ -118,6 +119,11 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
     }
     if Header::load(&source.pool, &source.id, true).await?.has(feature::JOURNALING) {
         return refuse(Errno::ENOSYS, "loligo's rbd cannot migrate an image with the feature journaling");
+    }
+
+    // An export knows the image by its id, and the target gets another.
+    if holders::is_exported(&source.pool, &source.id).await? {
+        return refuse(Errno::EBUSY, "the image is exported by iSCSI: remove its export first");
     }
 
     directory::plan(&target.pool, how)?;

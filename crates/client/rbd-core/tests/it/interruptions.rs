@@ -466,3 +466,90 @@ fn an_interrupted_encryption_keeps_the_snapshots_and_can_be_repeated() {
         assert!(content(&pool, None).await.unwrap().starts_with(&filled(0xff, HEADER)));
     });
 }
+
+const COPY: &str = "copy";
+
+/// Kills `make` at each step. It makes [`COPY`] of the open image, and that must then hold `wanted`.
+fn check_making(wanted: u8, make: impl AsyncFn(&Image<FakeCluster>) -> Result<(), Errno>) {
+    let (start, _) = cluster(17, &["kept"]);
+    let before = start.objects();
+    let read_only = Open { read_only: true, ..Open::default() };
+    let command = async |pool: &Pool<FakeCluster>| make(&Image::open(pool, NAME, &read_only).await?).await;
+
+    kill_at_each_step(&start, command, async |fake: &FakeCluster| {
+        let pool = fake.pool();
+        if Image::open(&pool, COPY, &read_only).await.is_err() {
+            for id in directory::trash(&pool).await.unwrap().keys() {
+                assert_eq!(directory::trash_restore(&pool, id, "restored").await, Err(Errno::EBUSY));
+            }
+            assert_eq!(command(&pool).await, Ok(()), "the second run");
+        }
+
+        let copy = Image::open(&pool, COPY, &Open::default()).await.unwrap();
+        assert!(copy.read(0, SIZE).await == Ok(filled(wanted, SIZE)), "it opens with holes");
+
+        for snap in copy.snaps().await.unwrap() {
+            copy.snap_remove(snap.info.id).await.unwrap();
+        }
+        copy.close().await.unwrap();
+        directory::remove(&pool, COPY, |_, _| ()).await.unwrap();
+
+        fake.advance(60);
+        directory::trash_purge(&pool, types::Utime::ZERO, |_, _| ()).await.unwrap();
+        fake.trim();
+        let mut left = fake.objects();
+        left.retain(|name| name.contains('.') && !before.contains(name));
+        assert_eq!(left, Vec::<String>::new());
+        assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
+    });
+}
+
+#[test]
+fn an_interrupted_copy_is_absent_or_whole_and_can_be_repeated() {
+    check_making(NEWEST, async |from| from.copy_to(from.pool(), COPY, &from.like(), 0, |_, _| ()).await);
+}
+
+#[test]
+fn an_interrupted_deep_copy_is_absent_or_whole_and_can_be_repeated() {
+    check_making(NEWEST, async |from| {
+        from.deep_copy_to(from.pool(), COPY, &from.like(), false, |_, _| ()).await
+    });
+}
+
+#[test]
+fn an_interrupted_clone_is_absent_or_whole_and_can_be_repeated() {
+    check_making(AT_SNAPSHOT, async |from| from.clone_to("kept", from.pool(), COPY, &from.like(), 2).await);
+}
+
+#[test]
+fn an_interrupted_creation_is_absent_or_whole_and_can_be_repeated() {
+    check_making(0, async |from| directory::create(from.pool(), COPY, SIZE, &from.like()).await.map(drop));
+}
+
+#[test]
+fn a_copy_that_loses_its_name_or_its_place_in_the_trash_fails_and_leaves_nothing() {
+    for is_purged in [false, true] {
+        let (fake, _) = cluster(18, &[]);
+        let pool = fake.pool();
+        let mut id = String::new();
+
+        let fill = async |image: &Image<FakeCluster>| {
+            id = image.id().to_owned();
+            image.write(0, filled(NEWEST, SIZE)).await?;
+            assert!(!directory::list(&pool).await?.contains_key(COPY));
+
+            // Here no client sees another's watch, as if the writer had lost its own.
+            if is_purged {
+                image.release().await;
+                return directory::trash_remove(&pool, &id, true, |_, _| ()).await;
+            }
+            directory::create(&pool, COPY, 1, &Create::default()).await.map(drop)
+        };
+        let made = fake.run(directory::create_filled(&pool, COPY, SIZE, &Create::default(), fill));
+
+        assert_eq!(made, Err(if is_purged { Errno::ECANCELED } else { Errno::EEXIST }));
+        assert!(!fake.objects().iter().any(|name| name.contains(&id)));
+        assert_eq!(fake.run(directory::list(&pool)).unwrap().contains_key(COPY), !is_purged);
+        assert_eq!(fake.run(directory::trash(&pool)).unwrap().len(), 0);
+    }
+}

@@ -4,12 +4,14 @@ mod builder;
 mod copy_ups;
 mod failover;
 mod fake_cluster;
+mod holders;
 mod interruptions;
 mod migration;
 mod mirror;
 mod options;
 mod pruning;
 mod turns;
+mod unwatched;
 
 use bytes::Bytes;
 use fake_cluster::FakeCluster;

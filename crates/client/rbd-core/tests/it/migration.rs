@@ -491,7 +491,8 @@ fn an_interrupted_prepare_of_a_clone_outlasts_the_migration_of_its_parent() {
 
 #[test]
 fn a_clone_is_not_handed_to_a_snapshot_that_is_being_removed() {
-    let base = FakeCluster::new(1);
+    // A fork with the same seed could draw an image's id again.
+    let base = FakeCluster::new(100);
     let how = Create { features: feature::LAYERING, ..Create::default() };
     base.run(async {
         directory::create(&base.pool(), "parent", SIZE, &how).await.unwrap();

@@ -13,7 +13,7 @@ fn key(id: &str) -> String {
     format!("id_{id}")
 }
 
-/// string id, TrashImageSpec.
+/// string id, TrashImageSpec. EBUSY while the image has a hold, which an iSCSI export sets.
 pub fn trash_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let id: String = d.string()?;
@@ -23,6 +23,9 @@ pub fn trash_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     }
     if read_opt::<TrashImage>(ctx, &key(&id))?.is_some() {
         return Err(Errno::EEXIST.into());
+    }
+    if has_key(ctx, &format!("loligo_hold_{id}"))? {
+        return Err(Errno::EBUSY.into());
     }
 
     write_key(ctx, &key(&id), &spec)?;
