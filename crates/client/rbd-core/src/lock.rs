@@ -249,7 +249,12 @@ impl<R: Host> Image<R> {
         });
 
         if settings.blocklist_on_break {
-            shut_out(self.rados(), &addr, settings.blocklist_seconds).await?;
+            // A write that waits in a cut-off client must still find the fence, however late it comes.
+            let term = match settings.blocklist_seconds {
+                0 => fence::GUEST_TERM,
+                seconds => Duration::from_secs(seconds),
+            };
+            fence::blocklist(self.rados(), &addr, Some(term)).await?;
         }
 
         // It may have died between a change and its notify.

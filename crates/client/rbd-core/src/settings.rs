@@ -20,7 +20,7 @@ pub struct Settings {
     pub discard_granularity: u64,
     /// Whoever loses the lock by force is blocklisted (`rbd_blocklist_on_break_lock`).
     pub blocklist_on_break: bool,
-    /// For so many seconds; 0 leaves it to the monitors (`rbd_blocklist_expire_seconds`).
+    /// For so many seconds; 0 means a year (`rbd_blocklist_expire_seconds`).
     pub blocklist_seconds: u64,
     /// How much may be written and not durable, where the image was opened with a cache (`rbd_cache*`).
     pub cache: CacheSize,

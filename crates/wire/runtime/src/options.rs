@@ -420,7 +420,7 @@ options! {
     "rbd_discard_granularity_bytes" Uint "65536" live "Smaller parts of a discard stay as they are";
     "rbd_skip_partial_discard" Bool "true" live "Discards leave parts below `rbd_discard_granularity_bytes` as they are";
     "rbd_blocklist_on_break_lock" Bool "true" live "Whoever loses an image's lock by force is blocklisted";
-    "rbd_blocklist_expire_seconds" Uint "0" live "Seconds that a client is blocklisted after its lock is broken; 0 leaves it to the monitors";
+    "rbd_blocklist_expire_seconds" Uint "0" live "Seconds that a client is blocklisted after its lock is broken; 0 means a year";
     "rbd_move_to_trash_on_remove" Bool "false" live "Removed images go to the trash";
     "rbd_move_to_trash_on_remove_expire_seconds" Uint "0" live "They stay there for so long at least";
     "rbd_default_clone_format" Str "auto" live "Version of a clone's bond with its parent";
