@@ -1,7 +1,7 @@
 //! Sizes and features of an image.
 
 use crate::header::{Rbd, update_parent};
-use crate::state::Image;
+use crate::state::{Access, Image};
 use crate::sync::{AT_ONCE, Boxed, GoOn, each};
 use crate::{names, object_map};
 use rados_core::{Host, Op};
@@ -149,7 +149,8 @@ impl<R: Host> Image<R> {
         self.are_gone(objects).await
     }
 
-    /// Turns features on or off. EINVAL for those that cannot be changed, or need others.
+    /// Turns features on or off. EINVAL for those that cannot be changed, or need others, and for the
+    /// exclusive lock of a mirrored image.
     pub async fn update_features(&self, bits: u64, on: bool) -> Result<(), Errno> {
         let lock = feature::EXCLUSIVE_LOCK;
         let map = feature::OBJECT_MAP;
@@ -171,6 +172,12 @@ impl<R: Host> Image<R> {
                 return Err(Errno::EINVAL);
             }
             if new == header.features {
+                return Err(Errno::EINVAL);
+            }
+
+            // A copy follows its primary image, which Ceph's clients may change in any way.
+            let is_user = self.0.access.get() == Access::User;
+            if !on && bits & lock != 0 && is_user && self.mirror().await?.is_some() {
                 return Err(Errno::EINVAL);
             }
 

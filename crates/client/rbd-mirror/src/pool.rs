@@ -46,6 +46,8 @@ struct Tracked {
     is_running: bool,
     /// What was said last, of which version of the remote image, and when.
     last: Option<(Report, Option<SnapId>, Instant)>,
+    /// The image for people, while it is in error.
+    title: String,
 }
 
 /// The leader's work with one peer.
@@ -80,6 +82,12 @@ async fn source(pool: &Pool<Local>) -> Result<Option<(Peer, site::Attributes)>, 
 
     // The rest changes as the peer's own daemon comes by.
     Ok(Some((Peer { uuid: peer.uuid, site: peer.site, client: peer.client, ..Peer::default() }, login)))
+}
+
+/// An image's name with its namespace. One that has no name at either site goes by its global id.
+async fn title_of(link: &Link<Local>, (namespace, global): &Key) -> String {
+    let name = link.image_name(global).await.unwrap_or_else(|_| global.clone());
+    if namespace.is_empty() { name } else { format!("{namespace}/{name}") }
 }
 
 impl Session<'_> {
@@ -133,18 +141,20 @@ impl Session<'_> {
         };
 
         let mut now = last.clone();
+        let mut title = self.images.borrow().get(&key).map(|image| image.title.clone()).unwrap_or_default();
         if !last.as_ref().is_some_and(holds) {
             let mut report = self.work(&link, &key.1).await;
             report.is_settled &= link.publish(&key.1, &report).await.is_ok();
-            if report.state == Replay::Error
-                && last.is_none_or(|(old, ..)| old.description != report.description)
-            {
-                tracing::warn!("image {}: {}", key.1, report.description);
+            if report.state == Replay::Error {
+                title = title_of(&link, &key).await;
+                if last.is_none_or(|(old, ..)| old.description != report.description) {
+                    tracing::warn!("image {title}: {}", report.description);
+                }
             }
             now = Some((report, version, Instant::now()));
         }
 
-        self.images.borrow_mut().insert(key, Tracked { is_running: false, last: now });
+        self.images.borrow_mut().insert(key, Tracked { is_running: false, last: now, title });
     }
 
     /// The namespaces that both sites mirror.
@@ -193,10 +203,9 @@ impl Session<'_> {
 
     fn callouts(&self) -> Vec<Value> {
         let images = self.images.borrow();
-        let reports =
-            images.iter().filter_map(|((_, global), image)| Some((global, &image.last.as_ref()?.0)));
+        let reports = images.values().filter_map(|image| Some((&image.title, &image.last.as_ref()?.0)));
         let failed = reports.filter(|(_, report)| report.state == Replay::Error).take(CALLOUTS_MAX);
-        failed.map(|(global, report)| callout(format!("image {global}: {}", report.description))).collect()
+        failed.map(|(title, report)| callout(format!("image {title}: {}", report.description))).collect()
     }
 
     /// Runs until the peer is changed, or something fails.

@@ -94,6 +94,8 @@ hasty() {
   start "$1"; synced "$1" "$2"
 }
 
+names_split_brain() { on "$1" ceph health detail | grep "image ${IMAGE#*/}: split-brain" >/dev/null; }
+
 # forced FROM TO: the image is as it was at a mirror snapshot, the last one that arrived or a later one.
 forced() {
   say "a forced failover from $1 to $2"
@@ -109,6 +111,10 @@ forced() {
   found=$(count "$2"); [ "$found" -ge "$safe" ] || die "write $safe had arrived, and $found is the last"
   rm "$T/acked"; start "$2"; writer "$2"; no_writer
   say "$1 returns, with writes that $2 never saw"
+  if [ -z "${STOCK_SITE:-}" ]; then
+    wait_until 400 "the health of $1 names no split brain" names_split_brain "$1"
+    wait_until 400 "the health of $2 names no split brain" names_split_brain "$2"
+  fi
   tool "$1" mirror image demote $IMAGE >/dev/null
   wait_until 400 "$1 sees no split brain" has_state "$1" 'error split-brain'
   tool "$1" mirror image resync $IMAGE >/dev/null

@@ -12,7 +12,7 @@ use crate::header::{Header, Rbd};
 use crate::notify::{News, tell_all};
 use crate::quiesce::Quiesce;
 use crate::state::{Access, Image, Open};
-use crate::{metadata, names};
+use crate::{holders, metadata, names};
 use rados_core::{Host, Op, Pool, fence};
 use std::time::Duration;
 use types::rbd::mirror::{ImageMode, ImageState, Mirror, PoolMode, SnapState};
@@ -21,6 +21,8 @@ use types::{Errno, PoolId, SnapId};
 
 /// A daemon that does not leave an image within so many seconds hangs on the lost site.
 const DAEMON_SECONDS: u32 = 15;
+/// Nothing fences a writer without the lock. Its late write could land in a snapshot that is copied already.
+pub const NEEDS_LOCK: &str = "a mirrored image needs the feature exclusive-lock";
 
 /// An image's mirroring, with its side.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -245,6 +247,7 @@ impl<R: Host> Image<R> {
             None if pool::mode(pool).await? != PoolMode::Image => {
                 return refuse(Errno::EINVAL, "the pool is not in the mirror mode image");
             }
+            None if !header.has(feature::EXCLUSIVE_LOCK) => return refuse(Errno::EINVAL, NEEDS_LOCK),
             None => self.check_not_migrating()?,
         }
 
@@ -414,14 +417,7 @@ impl<R: Host> Image<R> {
     /// Whether another client has the image open. Mirror daemons do not count.
     pub async fn is_open_elsewhere(&self) -> Result<bool, Errno> {
         let me = self.rados().global_id();
-        let mut watchers = self.pool().watchers(self.header_name()).await?;
-        watchers.retain(|watcher| watcher.name.num as u64 != me);
-        if watchers.is_empty() {
-            return Ok(false);
-        }
-
-        let daemons = pool::daemons(self.pool()).await?;
-        Ok(watchers.iter().any(|watcher| !daemons.contains(&watcher.name)))
+        Ok(holders::users(self.pool(), self.id()).await?.iter().any(|user| *user != me))
     }
 
     /// Waits until no daemon has the image open, and blocklists those that stay.

@@ -8,7 +8,7 @@ use super::pool::{self, JOURNALS};
 use super::resync;
 use super::settings::Settings;
 use super::transfer::Transfer;
-use super::trash::{self, RESYNC_RETENTION};
+use super::trash::{self, Cause};
 use crate::directory::{self, Create, ignore};
 use crate::error::{Error, refuse};
 use crate::header::{Header, Rbd};
@@ -16,15 +16,15 @@ use crate::state::{Access, Image, Open};
 use crate::{names, overrides};
 use rados_core::{Host, Op, Pool};
 use serde_json::json;
-use std::time::Duration;
 use types::rbd::mirror::{ImageState, Mirror, Replay, SiteStatus};
-use types::rbd::{Parent, feature, op_feature};
+use types::rbd::{Parent, feature, op_feature, protection};
 use types::{Errno, PoolId, SnapId};
 
 const NO_PARENT: &str =
     "its parent's snapshot has not reached this site: mirror the parent, or flatten the clone";
 const HAS_CLONE: &str = "a snapshot that the primary has removed or unprotected has a clone at this site: \
                          find it with `rbd children --all`, and flatten or remove it";
+const BOTH_PRIMARY: &str = "split-brain: the image is primary at both sites; demote and resync it at one";
 
 /// What a daemon says of an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +81,21 @@ async fn has_old_clones<R: Host>(image: &Image<R>) -> Result<bool, Errno> {
         }
     }
     Ok(false)
+}
+
+/// Parts discarded clones from the copy's snapshots that the original no longer protects. True if any was.
+async fn free_snapshots<R: Host>(copy: &Image<R>, original: &Header) -> Result<bool, Errno> {
+    let mut has_freed = false;
+    for (id, snap) in &copy.header().snaps {
+        // A snapshot that is newer than the copy's has only taken its name.
+        let is_kept = original.user_snap(&snap.info.name).is_ok_and(|theirs| {
+            theirs.protection == protection::PROTECTED && theirs.info.timestamp <= snap.info.timestamp
+        });
+        if !is_kept {
+            has_freed |= trash::flatten_discarded_clones(copy, *id).await?;
+        }
+    }
+    Ok(has_freed)
 }
 
 impl<R: Host> Link<R> {
@@ -196,9 +211,9 @@ impl<R: Host> Link<R> {
         id: &str,
         mirror: &Mirror,
         snaps: &[MirrorSnap],
-        min_delay: Duration,
+        cause: Cause,
     ) -> Result<(), Error> {
-        let discard = async || trash::discard(&self.local, id, mirror, min_delay).await;
+        let discard = async || trash::discard(&self.local, id, mirror, cause).await;
 
         // While the daemon has the image open, a forced promotion waits for it, or fences it.
         let unless_promoted =
@@ -232,7 +247,7 @@ impl<R: Host> Link<R> {
             return Ok(Some(Report::unsettled(Replay::Starting, waiting.into())));
         }
 
-        self.discard(id, mirror, local, RESYNC_RETENTION).await?;
+        self.discard(id, mirror, local, Cause::Resync).await?;
         Ok(None)
     }
 
@@ -260,7 +275,7 @@ impl<R: Host> Link<R> {
     async fn local_image(&self, global: &str) -> Result<Option<(String, Mirror, Header)>, Error> {
         let Some((id, mirror)) = pool::find(&self.local, global).await? else { return Ok(None) };
         if mirror.is(ImageState::Creating) || trash::settle_move(&self.local, &id).await? {
-            return trash::discard(&self.local, &id, &mirror, Duration::ZERO).await.map(|()| None);
+            return trash::discard(&self.local, &id, &mirror, Cause::Incomplete).await.map(|()| None);
         }
 
         let header = Header::load(&self.local, &id, true).await?;
@@ -273,6 +288,35 @@ impl<R: Host> Link<R> {
             return Ok(None);
         };
         Ok(Some(Original { header: Header::load(&self.remote, &id, true).await?, id, mirror }))
+    }
+
+    /// The local image is read again at the end, since a handover may lie between the two reads.
+    async fn are_both_primary(&self, id: &str, global: &str) -> Result<bool, Errno> {
+        let original = match self.original(global).await {
+            Err(Errno::ENOENT) => None,
+            original => original?,
+        };
+
+        // A copy that is being made lacks the feature for a moment.
+        let is_primary = |original: Original| {
+            original.mirror.is(ImageState::Enabled) && !original.header.has(feature::NON_PRIMARY)
+        };
+        if !original.is_some_and(is_primary) {
+            return Ok(false);
+        }
+        Ok(!Header::load(&self.local, id, true).await?.has(feature::NON_PRIMARY))
+    }
+
+    /// The name of a mirrored image at this site, or else at the peer.
+    pub async fn image_name(&self, global: &str) -> Result<String, Errno> {
+        for site in [&self.local, &self.remote] {
+            if let Some((id, _)) = pool::find(site, global).await?
+                && let Ok(name) = directory::name_of(site, &id).await
+            {
+                return Ok(name);
+            }
+        }
+        Err(Errno::ENOENT)
     }
 
     /// Lets go of the snapshots at both sites that are older than the common one.
@@ -304,6 +348,9 @@ impl<R: Host> Link<R> {
             Some((_, mirror, _)) if !mirror.is_by_snapshots() => return refuse(Errno::EOPNOTSUPP, JOURNALS),
             Some((id, _, header)) if !header.has(feature::NON_PRIMARY) => {
                 resync::cancel(&self.local, id).await?;
+                if self.are_both_primary(id, global).await? {
+                    return Ok(Some(Report::settled(Replay::Error, BOTH_PRIMARY)));
+                }
                 return Ok(Some(Report::settled(Replay::Stopped, "local image is primary")));
             }
             Some((_, _, header)) if history::is_being_promoted(header) => {
@@ -319,7 +366,8 @@ impl<R: Host> Link<R> {
                 |snap: &MirrorSnap| !snap.is_demoted() && snap.fields.primary_uuid == self.remote_uuid;
             let is_same_pool = pool::uuid(&self.remote.in_namespace("")).await? == self.remote_uuid;
             if let Some((id, mirror, _)) = local.filter(|_| is_same_pool && snaps.iter().all(is_theirs)) {
-                self.discard(&id, &mirror, &snaps, Duration::ZERO).await?;
+                let cause = if history::base(&snaps).is_some() { Cause::Removal } else { Cause::Incomplete };
+                self.discard(&id, &mirror, &snaps, cause).await?;
             }
             return Ok(Some(Report::settled(Replay::Unknown, "remote image does not exist")));
         };
@@ -391,13 +439,18 @@ impl<R: Host> Link<R> {
             };
 
             match transfer.run().await {
-                Err(Errno::EBUSY) if has_old_clones(copy).await? => refuse(Errno::EBUSY, HAS_CLONE),
+                Err(Errno::EBUSY) if has_old_clones(copy).await? => {
+                    if free_snapshots(copy, &original.header).await? {
+                        return Err(Errno::EAGAIN.into());
+                    }
+                    refuse(Errno::EBUSY, HAS_CLONE)
+                }
                 done => Ok(done?),
             }
         };
 
         match with(&self.local, &id, replayer(&snaps), transfer).await {
-            Ok(false) => self.discard(&id, &original.mirror, &snaps, Duration::ZERO).await?,
+            Ok(false) => self.discard(&id, &original.mirror, &snaps, Cause::Incomplete).await?,
             Ok(true) => {}
             // A promotion has begun, or a snapshot went while it was read.
             Err(Error { errno: Errno::EROFS | Errno::EAGAIN, .. }) => {

@@ -18,7 +18,7 @@ mod trash;
 
 pub use crate::error::Error;
 pub use history::MirrorSnap;
-pub use image::Info;
+pub use image::{Info, NEEDS_LOCK};
 pub use link::{Link, Report};
 pub use types::rbd::mirror::*;
 

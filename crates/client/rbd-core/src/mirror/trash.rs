@@ -1,32 +1,53 @@
 //! The end of a copy: the daemon moves it to the trash, and removes it from there later.
 //!
-//! An image that a resync replaces may have writes that exist nowhere else. It stays for at least
-//! [`RESYNC_RETENTION`], and in any case until its replacement is whole.
+//! The removal of the primary image may have been a mistake, so its copy stays for [`RETENTION`]. An image
+//! that a resync replaces may have unique writes. It also stays until its replacement is whole.
 
 use super::image::with;
 use super::{history, pool, resync};
 use crate::directory::{self, TRASHED_BY_MIRRORING, ignore};
 use crate::error::Error;
 use crate::header::Header;
+use crate::holders::{self, Command};
 use crate::state::{Access, Image};
 use crate::{metadata, names, overrides};
 use rados_core::{Host, Pool};
 use std::time::Duration;
-use types::Errno;
 use types::rbd::mirror::Mirror;
 use types::rbd::{TrashImage, protection};
+use types::{Errno, SnapId};
 
-pub(super) const RESYNC_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
+const RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The key of the metadata with the global id of the replacement that an image in the trash waits for.
 pub(super) const AWAITS_REPLACEMENT: &str = ".rbd_mirror_awaits";
 
-/// Moves a copy to the trash, for `rbd_mirroring_delete_delay` and at least for `min_delay`. A move that was
-/// interrupted is finished, and keeps its first deadline.
+/// Why a copy goes to the trash.
+#[derive(Clone, Copy)]
+pub(super) enum Cause {
+    /// It has never been whole.
+    Incomplete,
+    /// Its primary image was removed, or is no longer mirrored.
+    Removal,
+    Resync,
+}
+
+impl Cause {
+    /// How long the copy stays. `configured` is `rbd_mirroring_delete_delay`, which is 0 unless it was set.
+    fn retention(self, configured: Duration) -> Duration {
+        match self {
+            Cause::Removal if configured.is_zero() => RETENTION,
+            Cause::Incomplete | Cause::Removal => configured,
+            Cause::Resync => configured.max(RETENTION),
+        }
+    }
+}
+
+/// Moves a copy to the trash. A move that was interrupted is finished, and keeps its first deadline.
 pub(super) async fn discard<R: Host>(
     pool: &Pool<R>,
     id: &str,
     mirror: &Mirror,
-    min_delay: Duration,
+    cause: Cause,
 ) -> Result<(), Error> {
     let option = overrides::in_force(pool, id).await?;
     let delay = Duration::from_secs(option("rbd_mirroring_delete_delay").parse().unwrap_or(0));
@@ -34,7 +55,7 @@ pub(super) async fn discard<R: Host>(
         Err(Errno::ENOENT) => format!("unnamed.{id}"),
         name => name?,
     };
-    directory::trash_move_by(TRASHED_BY_MIRRORING, pool, &name, id, &name, delay.max(min_delay)).await?;
+    directory::trash_move_by(TRASHED_BY_MIRRORING, pool, &name, id, &name, cause.retention(delay)).await?;
 
     if resync::is_requested(pool, id).await? {
         metadata::set(pool, &names::header(id), AWAITS_REPLACEMENT, mirror.global_id.as_bytes()).await?;
@@ -74,6 +95,28 @@ async fn own_entry<R: Host>(pool: &Pool<R>, id: &str) -> Result<Option<TrashImag
     }
 }
 
+/// Flattens a snapshot's discarded clones of version 1, which would keep it protected for their whole
+/// retention. True if there was one.
+pub(super) async fn flatten_discarded_clones<R: Host>(image: &Image<R>, snap: SnapId) -> Result<bool, Errno> {
+    let mut has_flattened = false;
+    for (pool_id, id) in image.old_clones(snap).await? {
+        let pool = Pool { id: pool_id, ..image.pool().clone() };
+        if own_entry(&pool, &id).await?.is_none() || pool::image(&pool, &id).await?.is_some() {
+            continue;
+        }
+
+        let flatten = async |clone: &Image<R>| {
+            if clone.parent().is_some() {
+                clone.flatten(|_, _| ()).await?;
+                has_flattened = true;
+            }
+            Ok(())
+        };
+        with(&pool, &id, Access::User, flatten).await?;
+    }
+    Ok(has_flattened)
+}
+
 /// Whether the pool has a whole state of a mirrored image.
 async fn has_whole_copy<R: Host>(pool: &Pool<R>, global_id: &str) -> Result<bool, Errno> {
     let Some((id, _)) = pool::find(pool, global_id).await? else { return Ok(false) };
@@ -99,7 +142,7 @@ async fn awaits_replacement<R: Host>(pool: &Pool<R>, id: &str) -> Result<bool, E
     Ok(false)
 }
 
-/// Removes the snapshots of a discarded image. EBUSY while it has users or clones: it stays whole then.
+/// Removes the snapshots of a discarded image. EBUSY while it has holders or clones: it stays whole then.
 async fn strip<R: Host>(image: &Image<R>) -> Result<(), Errno> {
     for (id, snap) in &image.header().snaps {
         if snap.info.child_count == 0 && snap.protection == protection::UNPROTECTED {
@@ -111,7 +154,7 @@ async fn strip<R: Host>(image: &Image<R>) -> Result<(), Errno> {
             return Err(Errno::EBUSY);
         }
     }
-    if image.is_open_elsewhere().await? {
+    if holders::find(image.pool(), image.id(), Command::Remove).await?.is_some() {
         return Err(Errno::EBUSY);
     }
 

@@ -4,7 +4,7 @@
 //! resync was requested there after its last promotion. The writes are then in its trash.
 
 use crate::fake_cluster::FakeCluster;
-use crate::mirror::Sites;
+use crate::mirror::{Sites, enable_as_stock};
 use rados_core::{Op, Pool};
 use rbd_core::header::input;
 use rbd_core::mirror::{ImageMode, Link, Replay, Report, pool};
@@ -44,7 +44,7 @@ impl Sites {
     pub fn mirrored_as(seed: u64, how: &Create) -> Sites {
         let mut sites = Sites::new(seed);
         sites.on(A, async |pool| directory::create(&pool, "i", BLOCKS * BLOCK, how).await.unwrap());
-        sites.image(A, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
+        sites.image(A, "i", enable_as_stock);
         sites.settle(B);
         sites.settle(A);
         sites
@@ -573,6 +573,7 @@ fn an_image_that_is_restored_while_the_trash_is_emptied_keeps_its_snapshots() {
         let link = sites.link_of_b();
         let global_id = sites.global_id(B);
         sites.on(B, async |_| link.replay(&global_id, &|_, _| ()).await.unwrap());
+        sites.0[B].advance(8 * DAY);
 
         let mut emptying = std::pin::pin!(link.empty_trash());
         assert_eq!(sites.on(B, async |_| within(polls(steps), &mut emptying).await), None);
@@ -593,13 +594,74 @@ fn a_discarded_copy_stays_whole_while_it_has_a_clone() {
     sites
         .image(B, "i", async |image| image.clone_to("s", image.pool(), "c", &image.like(), 2).await.unwrap());
     sites.settle(B);
+    sites.empty_trash_after(B, 8 * DAY);
 
     let header = sites.on(B, async |pool| Header::load(&pool, &id, true).await.unwrap());
     assert!(header.user_snap("s").is_ok());
 
     sites.image(B, "c", async |clone| clone.flatten(|_, _| ()).await.unwrap());
-    sites.settle(B);
+    sites.empty_trash_after(B, 8 * DAY);
     assert!(sites.trash(B).is_empty());
+}
+
+#[test]
+fn the_copy_of_a_removed_image_stays_in_the_trash_for_a_week() {
+    let mut sites = Sites::mirrored(1);
+    sites.write(A, 0);
+    sites.snapshot(A);
+    sites.settle(B);
+    let id = sites.id(B).unwrap();
+
+    sites.on(A, async |pool| directory::remove(&pool, "i", |_, _| ()).await.unwrap());
+    sites.settle(B);
+    sites.empty_trash_after(B, 6 * DAY);
+    assert_eq!(sites.writes_in(B, &id), Some(Writes::from([0])));
+
+    sites.empty_trash_after(B, 8 * DAY);
+    assert!(sites.trash(B).is_empty());
+}
+
+#[test]
+fn a_discarded_clone_does_not_hold_up_the_mirroring_of_its_parent() {
+    let mut sites = Sites::mirrored(1);
+    sites.write(A, 0);
+    sites.image(A, "i", async |image| {
+        image.snap_create("s").await.unwrap();
+        image.snap_protect("s").await.unwrap();
+        image.clone_to("s", image.pool(), "c", &image.like(), 1).await.unwrap();
+    });
+    sites.snapshot(A);
+    sites.image(A, "c", enable_as_stock);
+    sites.settle(B);
+
+    sites.on(A, async |pool| directory::remove(&pool, "c", |_, _| ()).await.unwrap());
+    sites.settle(B);
+    sites.image(A, "i", async |image| {
+        image.snap_unprotect("s").await.unwrap();
+        image.snap_remove(image.header().user_snap("s").unwrap().info.id).await.unwrap();
+    });
+    sites.write(A, 1);
+    sites.snapshot(A);
+    sites.settle(B);
+
+    assert_eq!(sites.content(B), Writes::from([0, 1]));
+    assert_eq!(sites.writes_in(B, &sites.trash(B)[0]), Some(Writes::from([0])));
+}
+
+#[test]
+fn both_sites_report_an_image_that_is_primary_at_both() {
+    let mut sites = Sites::mirrored(1);
+    sites.try_promote(B, Promotion::Forced).unwrap();
+
+    for at in [A, B] {
+        let report = sites.replay(at, FOREVER).unwrap().remove(0);
+        assert_eq!(report.state, Replay::Error);
+        assert!(report.description.starts_with("split-brain"), "{report:?}");
+    }
+
+    let link = sites.link_of_b();
+    let global_id = sites.global_id(B);
+    assert_eq!(sites.on(B, async |_| link.image_name(&global_id).await).as_deref(), Ok("i"));
 }
 
 #[test]

@@ -1,21 +1,46 @@
 //! Two clusters in memory that mirror an image, with daemons and operators who die at any step.
 
 use crate::fake_cluster::FakeCluster;
-use rados_core::Pool;
+use rados_core::{Op, Pool};
+use rbd_core::header::Rbd;
 use rbd_core::mirror::{Direction, ImageMode, Link, PoolMode, Replay, Report, pool};
 use rbd_core::notify::{ClientId, News, RequestId, Work};
 use rbd_core::sync::within;
-use rbd_core::{Create, Image, Open, directory};
+use rbd_core::{Create, Image, Open, directory, names};
 use rng::Rng;
 use std::collections::BTreeMap;
 use std::task::Poll;
-use types::rbd::snap_ns;
+use types::rbd::{feature, snap_ns};
 use types::{Errno, SnapId};
 
 const SIZE: u64 = 300_000;
 
 /// An image's bytes, those of its users' snapshots with their protection, and its metadata.
 type View = (Vec<u8>, BTreeMap<String, (Vec<u8>, u8)>, Vec<u8>);
+
+/// Enables mirroring as Ceph's clients do, which also accept an image without the exclusive lock.
+pub async fn enable_as_stock(image: &Image<FakeCluster>) {
+    if image.header().has(feature::EXCLUSIVE_LOCK) {
+        return image.mirror_enable(ImageMode::Snapshot).await.unwrap();
+    }
+
+    let set_lock = async |bits: u64| {
+        let op = Op::write().rbd("set_features", |e| {
+            e.u64(bits);
+            e.u64(feature::EXCLUSIVE_LOCK);
+        });
+        image.pool().operate(names::header(image.id()), op).await.unwrap();
+    };
+
+    set_lock(feature::EXCLUSIVE_LOCK).await;
+    let locked = Image::open_id(image.pool(), image.id(), &Open::default()).await.unwrap();
+    locked.mirror_enable(ImageMode::Snapshot).await.unwrap();
+    locked.close().await.unwrap();
+    set_lock(0).await;
+
+    image.pool().rados.deliver(News::HeaderUpdated).await;
+    image.refresh().await.unwrap();
+}
 
 /// The sites, by index.
 pub struct Sites(pub [FakeCluster; 2]);
@@ -136,12 +161,14 @@ impl Sites {
         self.image(0, name, async |image| {
             image.write(20_000, vec![200; 200_000].into()).await.unwrap();
             image.snap_create("first").await.unwrap();
-            image.mirror_enable(ImageMode::Snapshot).await.unwrap();
+            enable_as_stock(image).await;
             if name == "parent" {
                 image.clone_to("first", image.pool(), "i", &how, 2).await.unwrap();
             }
         });
-        self.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
+        if name == "parent" {
+            self.image(0, "i", enable_as_stock);
+        }
     }
 
     /// Changes the image in every way.
@@ -271,6 +298,8 @@ fn a_removed_image_takes_its_copy_along_and_a_copy_is_not_removed_by_hand() {
         |sites: &Sites, at| sites.on(at, async |pool| directory::remove(&pool, "i", |_, _| ()).await);
     assert_eq!([remove(&sites, 1), remove(&sites, 0)], [Err(Errno::EROFS), Ok(())]);
     sites.settle(1);
+    sites.0[1].advance(8 * 24 * 3600);
+    sites.settle(1);
     assert!(sites.0.iter().flat_map(FakeCluster::objects).all(|name| !name.contains('.')));
 }
 
@@ -353,7 +382,7 @@ fn a_client_that_was_frozen_during_a_demotion_takes_no_snapshot_behind_it() {
         sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &how).await.unwrap());
 
         let has_ended = sites.image(0, "i", async |image| {
-            image.mirror_enable(ImageMode::Snapshot).await.unwrap();
+            enable_as_stock(image).await;
             let mut snapshot = std::pin::pin!(image.mirror_snapshot());
             let mut polls = 0..steps;
             let pause = std::future::poll_fn(|_| polls.next().map_or(Poll::Ready(()), |_| Poll::Pending));
@@ -388,7 +417,7 @@ fn bytes_that_a_growth_uncovers_reach_the_copy() {
         other.resize(4096, true, |_, _| ()).await.unwrap();
         writer.write(8192, vec![7; 512].into()).await.unwrap();
 
-        other.mirror_enable(ImageMode::Snapshot).await.unwrap();
+        enable_as_stock(&other).await;
         other.resize(SIZE, false, |_, _| ()).await.unwrap();
         other.mirror_snapshot().await.unwrap();
     });
@@ -397,4 +426,23 @@ fn bytes_that_a_growth_uncovers_reach_the_copy() {
     let bytes_at = |at| sites.image(at, "i", async |image| image.read(8192, 512).await.unwrap());
     assert_eq!(bytes_at(0), vec![7; 512]);
     assert_eq!(bytes_at(1), vec![7; 512]);
+}
+
+#[test]
+fn a_mirrored_image_needs_the_exclusive_lock() {
+    let sites = Sites::new(1);
+    let how = Create { features: feature::LAYERING, ..Create::default() };
+    sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &how).await.unwrap());
+
+    sites.image(0, "i", async |image| {
+        let refused = image.mirror_enable(ImageMode::Snapshot).await;
+        assert_eq!(refused.map_err(Errno::from), Err(Errno::EINVAL));
+
+        image.update_features(feature::EXCLUSIVE_LOCK, true).await.unwrap();
+        image.mirror_enable(ImageMode::Snapshot).await.unwrap();
+        assert_eq!(image.update_features(feature::EXCLUSIVE_LOCK, false).await, Err(Errno::EINVAL));
+
+        image.mirror_disable(false).await.unwrap();
+        assert_eq!(image.update_features(feature::EXCLUSIVE_LOCK, false).await, Ok(()));
+    });
 }

@@ -283,7 +283,8 @@ pub fn for_check(code: &str) -> &'static str {
              is gone for good, remove its user: `ceph auth rm client.rbd-mirror.NAME`."
         }
         "RBD_MIRROR_FAILING" => {
-            "Copies at this site fall behind. See `rbd mirror pool status --verbose POOL`."
+            "Copies at this site fall behind. See `rbd mirror pool status --verbose POOL`. After a split \
+             brain, demote the image at the site whose writes you give up, and resync it there."
         }
         "STEWARD_SETTINGS" => "Set the named entry again, or remove it by `ceph config-key rm KEY`.",
         "FS_INLINE_DATA_DEPRECATED" => "Turn it off: `ceph fs set FS inline_data false`.",
