@@ -156,12 +156,13 @@ impl Handle {
         Ok(())
     }
 
-    pub async fn toggle_feature(&self) -> Result<(), Errno> {
+    pub async fn toggle_feature(&self, is_mirrored: bool) -> Result<(), Errno> {
         let bits = self.world().draw(|rng| *rng.pick(&[feature::OBJECT_MAP, feature::EXCLUSIVE_LOCK]));
         let enables = !self.image.header().has(bits);
         self.world().trace(|| format!("  {} sets feature {bits} to {enables}", self.client));
 
-        if bits == feature::EXCLUSIVE_LOCK && !enables {
+        // A mirrored image must keep its lock.
+        if bits == feature::EXCLUSIVE_LOCK && !enables && !is_mirrored {
             self.model.is_always_locked.set(false);
         }
         self.image.update_features(bits, enables).await

@@ -6,6 +6,7 @@ use crate::migration;
 use crate::mirroring::Mirrored;
 use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model, stamps_in};
 use rbd_core::{Image, Open, Snap, directory};
+use std::rc::Rc;
 use std::time::Duration;
 use types::rbd::{feature, snap_ns};
 use types::{Errno, SnapId};
@@ -15,7 +16,8 @@ pub(crate) async fn audit(client: &Client, all: &Model, mirrored: Option<&Mirror
         mirrored.audit(client, all).await?;
     }
 
-    let images = all.images.borrow().clone();
+    let is_reachable = |image: &Rc<ImageModel>| !client.world().is_lost(image.site.get());
+    let images: Vec<_> = all.images.borrow().iter().cloned().filter(is_reachable).collect();
     for (at, image) in images.iter().enumerate().rev() {
         // An image that stays closed fails its audit below.
         let _ = restore(client, image).await;
@@ -26,7 +28,7 @@ pub(crate) async fn audit(client: &Client, all: &Model, mirrored: Option<&Mirror
         audit_image(client, image).await?;
     }
 
-    for clone in all.unfinished_clones.take() {
+    for clone in all.unfinished_clones.take().into_iter().filter(is_reachable) {
         audit_unfinished(client, &clone).await?;
     }
     Ok(())

@@ -41,6 +41,8 @@ struct Process {
     global_id: u64,
     tasks: Tasks,
     fault: Cell<Option<Fault>>,
+    /// It has asked a lost site.
+    is_stuck: Cell<bool>,
     /// Sessions with the OSD that have ended.
     closed_sessions: Cell<u64>,
     must_reconnect: Cell<bool>,
@@ -76,6 +78,7 @@ impl Client {
             global_id,
             tasks: Tasks::default(),
             fault: Cell::new(None),
+            is_stuck: Cell::new(false),
             closed_sessions: Cell::new(0),
             must_reconnect: Cell::new(false),
             outbox: RefCell::default(),
@@ -115,6 +118,14 @@ impl Client {
 
     pub fn is_dead(&self) -> bool {
         self.0.fault.get() == Some(Fault::Death)
+    }
+
+    pub fn is_stuck(&self) -> bool {
+        self.0.is_stuck.get()
+    }
+
+    pub fn get_stuck(&self) {
+        self.0.is_stuck.set(true);
     }
 
     fn run(&self) {
@@ -189,12 +200,18 @@ impl Client {
 
     fn suffer(&self, outage: &Outage) {
         let world = self.world();
-        let Outage { fault, duration, ends_session } = outage;
+        let Outage { fault, duration, ends_session, is_endless } = outage;
         world.trace(|| format!("FAULT {self}: {fault:?} for {duration} ns, session ends: {ends_session}"));
         world.count(&format!("faults: {fault:?}"));
 
         self.0.fault.set(Some(*fault));
-        world.after(*duration, Event::FaultEnds(self.clone()));
+        if *is_endless && *fault != Fault::Death {
+            world.count("faults: endless");
+            world.after(*duration, Event::Vanishes(self.clone()));
+        } else {
+            world.after(*duration, Event::FaultEnds(self.clone()));
+        }
+
         if *ends_session {
             self.close_session();
             self.0.must_reconnect.set(true);
@@ -211,12 +228,13 @@ impl Client {
     pub fn recover(&self) {
         let world = self.world();
 
-        // Nothing in Ceph's protocol stops a request that has waited in its socket for longer than the fence.
-        let has_outlasted_fence =
-            world.fence_end(&self.addr()).is_some() && !world.is_blocklisted(&self.addr());
-        let has_data = |request: &Request| matches!(request, Request::Op(ask, _) if changes_data(ask));
-        if self.is_dead() || (has_outlasted_fence && self.0.outbox.borrow().iter().any(has_data)) {
+        if self.is_dead() {
             return self.kill();
+        }
+
+        let has_data = |request: &Request| matches!(request, Request::Op(ask, _) if changes_data(ask));
+        if self.0.outbox.borrow().iter().any(has_data) {
+            world.keep_fence_for_backlog(&self.addr());
         }
 
         world.trace(|| format!("{self} is back"));
@@ -235,8 +253,15 @@ impl Client {
     }
 
     pub fn kill(&self) {
+        if self.world().clients.borrow().contains_key(&self.0.global_id) {
+            self.close_session();
+        }
+        self.vanish();
+    }
+
+    /// Ends the process, unknown to the OSD.
+    pub fn vanish(&self) {
         self.0.fault.set(Some(Fault::Death));
-        self.close_session();
         self.world().clients.borrow_mut().remove(&self.0.global_id);
 
         self.0.tasks.drop_all();

@@ -5,7 +5,7 @@ use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model, SnapshotModel, block_of
 use crate::register::Underway;
 use crate::world::World;
 use bytes::Bytes;
-use rados_core::Pool;
+use rados_core::{Pool, Rados};
 use rbd_core::sync::Slot;
 use rbd_core::{Image, Open, read};
 use std::ops::Range;
@@ -127,7 +127,6 @@ impl Handle {
         let is_primary =
             self.image.pool().id == self.model.site.get() && self.model.primary_since.get() <= start;
         if is_primary
-            && self.model.removals.get() == 0
             && let Err(violation) = self.model.check(&(start..=self.world().now.get()), blocks.start, &bytes)
         {
             self.world().fail(violation);
@@ -151,7 +150,9 @@ pub(crate) async fn read_snapshot(
     let client = &pool.rados;
     let start = client.world().now.get();
     let snap = snapshot.id.is_none().then(|| snapshot.name.clone());
-    let how = Open { snap, snap_id: snapshot.id, ..Open::default() };
+    // Every other client reads without a watch.
+    let read_only = client.global_id().is_multiple_of(2);
+    let how = Open { snap, snap_id: snapshot.id, read_only, ..Open::default() };
 
     let image = Image::open(pool, &model.name, &how).await?;
     let read = image.read(0, BLOCKS_MAX * BLOCK).await;

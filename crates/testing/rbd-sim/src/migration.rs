@@ -8,14 +8,14 @@ use std::rc::Rc;
 use types::Errno;
 use types::rbd::feature;
 
-pub(crate) async fn prepare(client: &Client, image: &ImageModel) -> Result<(), Errno> {
+pub(crate) async fn prepare(client: &Client, image: &ImageModel, is_mirrored: bool) -> Result<(), Errno> {
     let pool = client.pool(image.site.get());
     let order = client.world().draw(|rng| *rng.pick(&[ORDER - 1, ORDER, ORDER + 1]));
     let flatten = client.world().draw(|rng| rng.chance(300));
     let mut how = Create { order, ..draw_create(client.world()) };
 
     // The model knows less of an image without the lock, so few lose it.
-    if client.world().draw(|rng| rng.chance(30)) {
+    if client.world().draw(|rng| rng.chance(30)) && !is_mirrored {
         image.is_always_locked.set(false);
     } else if image.is_always_locked.get() {
         how.features |= feature::EXCLUSIVE_LOCK;
@@ -37,8 +37,8 @@ pub(crate) async fn abort(client: &Client, image: &ImageModel) -> Result<(), Err
     migration::abort(&client.pool(image.site.get()), &image.name, |_, _| ()).await.map_err(|e| e.errno)
 }
 
-pub(crate) async fn migrate(client: &Client, image: &ImageModel) -> Result<(), Errno> {
-    prepare(client, image).await?;
+pub(crate) async fn migrate(client: &Client, image: &ImageModel, is_mirrored: bool) -> Result<(), Errno> {
+    prepare(client, image, is_mirrored).await?;
     execute(client, image).await?;
     commit(client, image).await
 }

@@ -187,20 +187,32 @@ impl Mirrored {
         Ok(())
     }
 
-    /// Nothing fences a writer without the lock. If it is cut off until its watch expires, a write that it
-    /// has sent can land inside a mirror snapshot that is copied already. The copy keeps what that had.
-    fn may_keep(&self, client: &Client, block: usize, stamp: u64) -> bool {
-        let timeout = client.world().osd.borrow().watch_timeout();
-        let register = &self.image.blocks.borrow()[block];
-        let is_overtaken = |moment: &Rc<Change>| {
-            register.has_slow_change(*moment.time().end(), timeout)
-                && register.allowed(&moment.time()).contains(&stamp)
-        };
-        !self.image.is_always_locked.get() && self.moments.borrow().iter().any(is_overtaken)
+    /// What must still work when a site is lost for ever, while the daemon hangs on it.
+    async fn audit_after_loss(&self, client: &Client, all: &Model, lost: PoolId) -> Result<(), String> {
+        if lost != self.image.site.get() {
+            return self
+                .snapshot(client)
+                .await
+                .map_err(|e| format!("no mirror snapshot without the peer: {e}"));
+        }
+
+        let pool = self.secondary(client);
+        let has_copy = async { newest_whole(&pool, &directory::id_of(&pool, &self.image.name).await?).await };
+        if has_copy.await == Err(Errno::ENOENT) {
+            return Ok(());
+        }
+
+        match self.fail_over(client, all).await {
+            Ok(()) | Err(Errno::EEXIST) => Ok(()),
+            Err(errno) => Err(format!("the copy cannot be promoted without its primary site: {errno}")),
+        }
     }
 
     /// Ends what was interrupted. Unless the sites have parted, the copy must then catch up.
     pub async fn audit(&self, client: &Client, all: &Model) -> Result<(), String> {
+        if let Some(lost) = client.world().lost_site.get() {
+            return self.audit_after_loss(client, all, lost).await;
+        }
         if self.is_split.get() {
             return match self.fail_over(client, all).await {
                 Ok(()) | Err(Errno::EEXIST) => Ok(()),
@@ -223,14 +235,7 @@ impl Mirrored {
         let stamps_at = async |pool| read_head(&pool, &self.image.name).await.map(|bytes| stamps_in(&bytes));
         let original = stamps_at(self.primary(client)).await;
         let copy = stamps_at(self.secondary(client)).await;
-        let is_same = match (&original, &copy) {
-            (Ok(original), Ok(copy)) if original.len() == copy.len() => {
-                let mut differing = (0..copy.len()).filter(|block| original[*block] != copy[*block]);
-                differing.all(|block| self.may_keep(client, block, copy[block]))
-            }
-            _ => original == copy,
-        };
-        if !is_same {
+        if original != copy {
             return Err(format!("the copy has {copy:?} for {original:?}, and its daemon says {report:?}"));
         }
         Ok(())

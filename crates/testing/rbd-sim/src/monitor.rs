@@ -16,7 +16,9 @@ pub(crate) struct Monitor {
     pub removed_snaps: BTreeSet<SnapId>,
     /// The end of each address's last entry. Those that have ended stay.
     pub fence_ends: BTreeMap<String, u64>,
-    /// `mon_osd_blocklist_default_expire`.
+    /// When each of them would end if no operator lifted it.
+    pub fence_expiries: BTreeMap<String, u64>,
+    /// After this, the operator lifts the fence of a client whose lock was broken.
     pub fence_time: u64,
     pub trim_delay_max: u64,
 }
@@ -29,6 +31,7 @@ impl Monitor {
             last_snap: 0,
             removed_snaps: BTreeSet::new(),
             fence_ends: BTreeMap::new(),
+            fence_expiries: BTreeMap::new(),
             fence_time: *rng.pick(&[10, 30, 3600]) * SECOND,
             trim_delay_max: *rng.pick(&[MS, 100 * MS, 5 * SECOND]),
         }

@@ -32,10 +32,6 @@ impl Osd {
         Osd { objects, watches: WatchRegistry::default() }
     }
 
-    pub fn watch_timeout(&self) -> u64 {
-        self.objects.limits.watch_timeout_secs * SECOND
-    }
-
     pub fn execute(&mut self, envelope: &Envelope, oid: &HObject, ops: &[OsdOp]) -> Result<OpOutcome, Errno> {
         let Harness { store, coll, limits, .. } = &self.objects;
         let class = osd_ops::admit(&oid.at(envelope.snap), envelope.flags, ops, limits)?;

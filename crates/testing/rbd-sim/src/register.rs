@@ -77,13 +77,6 @@ impl Register {
         self.candidates(time).map(|(change, _)| change.ended.get()).max().unwrap_or(0)
     }
 
-    /// True when a change was under way at this moment, and took longer than `duration` in all.
-    pub fn has_slow_change(&self, moment: u64, duration: u64) -> bool {
-        self.0.iter().any(|(change, _)| {
-            change.time().contains(&moment) && change.ended.get() - change.began > duration
-        })
-    }
-
     fn candidates(&self, time: &RangeInclusive<u64>) -> impl Iterator<Item = &(Rc<Change>, Stamps)> {
         let changes = self.0.iter().map(|(change, _)| change);
         let durable = changes.filter(|change| change.is_certain.get() && change.ended.get() <= *time.start());

@@ -1,7 +1,7 @@
 //! What the OSD and the monitor do with a client's request.
 
 use crate::client::Client;
-use crate::clock::SECOND;
+use crate::clock::{LATENCY_MAX, SECOND};
 use crate::osd::Envelope;
 use crate::world::{Event, World};
 use bytes::Bytes;
@@ -17,6 +17,9 @@ use rbd_core::blocklist_name;
 use std::sync::Arc;
 use std::time::Duration;
 use types::{EntityAddr, Errno, HObject, SnapId};
+
+/// `mon_osd_blocklist_default_expire`, scaled down so that outages outlast it.
+const DEFAULT_TERM: u64 = 30 * SECOND;
 
 impl World {
     pub(crate) fn run_on_monitor(&self, msg: &Message) -> Message {
@@ -52,9 +55,13 @@ impl World {
         self.count("fences");
 
         let mut monitor = self.monitor.borrow_mut();
-        let term = term.unwrap_or(monitor.fence_time);
+        let term = term.unwrap_or(DEFAULT_TERM);
+        let lifted_after =
+            if term == fence::GUEST_TERM.as_secs() * SECOND { monitor.fence_time } else { term };
+        let expiry = monitor.fence_expiries.entry(addr.to_owned()).or_default();
+        *expiry = (self.now.get() + term).max(*expiry);
         let end = monitor.fence_ends.entry(addr.to_owned()).or_default();
-        *end = (self.now.get() + term).max(*end);
+        *end = (self.now.get() + lifted_after).max(*end);
 
         let end = self.utime() + Duration::from_nanos(*end - self.now.get());
         let map = Arc::make_mut(&mut monitor.map);
@@ -67,8 +74,19 @@ impl World {
         self.carry_out(effects);
     }
 
+    /// The operator lifts no fence before the writes that waited in a cut-off client have arrived. Only an
+    /// entry that expires lets them in.
+    pub(crate) fn keep_fence_for_backlog(&self, addr: &EntityAddr) {
+        let name = blocklist_name(addr);
+        let mut monitor = self.monitor.borrow_mut();
+        let Some(expiry) = monitor.fence_expiries.get(&name).copied() else { return };
+
+        let end = monitor.fence_ends.entry(name).or_default();
+        *end = expiry.min(self.now.get() + 2 * LATENCY_MAX).max(*end);
+    }
+
     /// The end of the address's last entry in the blocklist, if it ever had one.
-    pub(crate) fn fence_end(&self, addr: &EntityAddr) -> Option<u64> {
+    fn fence_end(&self, addr: &EntityAddr) -> Option<u64> {
         let monitor = self.monitor.borrow();
         if monitor.fence_ends.is_empty() {
             return None;

@@ -69,6 +69,7 @@ pub fn run(seed: u64, options: &Options) -> Report {
     });
 
     world.faults.permille.set(world.draw(|rng| *rng.pick(&[0, 3, 10, 25])));
+    run.workload.plan_disaster(&world);
     run.work();
     world.faults.permille.set(0);
     world.run_until(world.now.get() + REST, || false);
@@ -113,13 +114,15 @@ impl Run {
     /// Keeps some processes running until the workload's budget is spent.
     fn work(&self) {
         let count = self.world.draw(|rng| rng.range(2, 4)) as usize;
-        let has_ended =
-            |(client, has_returned): &(Client, Rc<Cell<bool>>)| client.is_dead() || has_returned.get();
+        let has_ended = |(client, has_returned): &(Client, Rc<Cell<bool>>)| {
+            client.is_dead() || client.is_stuck() || has_returned.get()
+        };
         let mut running = Vec::new();
         let mut daemon = None;
+        let mut needs_daemon = self.workload.has_mirror();
 
         loop {
-            if self.workload.has_mirror() && daemon.is_none() && self.workload.budget.get() > 0 {
+            if needs_daemon && daemon.is_none() && self.workload.budget.get() > 0 {
                 let workload = self.workload.clone();
                 daemon = Some(self.start(async move |client| workload.serve_mirror(client).await));
             }
@@ -137,6 +140,11 @@ impl Run {
             {
                 return self.world.fail("a client waits for ever".to_owned());
             }
+
+            // A daemon that hangs on a lost site stays, with its watches and locks at the other.
+            if daemon.take_if(|(client, _)| client.is_stuck()).is_some() {
+                needs_daemon = false;
+            }
             let ended = running.extract_if(.., |process| has_ended(process));
             ended.chain(daemon.take_if(|process| has_ended(process))).for_each(|(client, _)| client.kill());
         }
@@ -149,7 +157,10 @@ async fn make_images(client: &Client, workload: &Workload) -> Result<(), Errno> 
     let pool = client.pool(SITES[0]);
     for _ in 0..1 + usize::from(has_group) {
         let name = format!("i{}", all.next_number());
-        let how = draw_create(client.world());
+        let mut how = draw_create(client.world());
+        if workload.has_mirror() && all.images.borrow().is_empty() {
+            how.features |= feature::EXCLUSIVE_LOCK;
+        }
         let blocks = client.world().draw(|rng| rng.range(2, BLOCKS_MAX));
         directory::create(&pool, &name, blocks * BLOCK, &how).await?;
 

@@ -2,9 +2,11 @@
 
 use crate::client::Client;
 use crate::clock::{MS, SECOND};
+use crate::faults::Disaster;
 use crate::handle::Handle;
 use crate::mirroring::{self, Mirrored};
 use crate::model::{BLOCK, ImageModel, Model};
+use crate::world::World;
 use crate::{actions, migration};
 use rados_core::Rados;
 use rng::Rng;
@@ -89,6 +91,7 @@ pub(crate) struct Workload {
     pub mirrored: OnceCell<Mirrored>,
     /// The actions that are still to be begun.
     pub budget: Cell<u64>,
+    disaster: Cell<Option<Disaster>>,
     actions: Vec<Action>,
     pause_max: u64,
     /// How many actions a client takes before it closes an image.
@@ -140,6 +143,7 @@ impl Workload {
             model: Model::default(),
             mirrored: OnceCell::new(),
             budget: Cell::new(rng.range(60, 200)),
+            disaster: Cell::new(None),
             actions,
             pause_max,
             stays,
@@ -154,6 +158,13 @@ impl Workload {
 
     pub fn has_mirror(&self) -> bool {
         self.actions.contains(&Action::MirrorSnapshot)
+    }
+
+    /// In some runs, one of the two sites is lost for ever in the midst of the work.
+    pub fn plan_disaster(&self, world: &World) {
+        if self.has_mirror() && !self.actions.contains(&Action::HandOver) {
+            self.disaster.set(world.faults.draw_disaster(self.budget.get()));
+        }
     }
 
     pub async fn serve_mirror(self: Rc<Self>, client: Client) {
@@ -172,6 +183,9 @@ impl Workload {
 
             for _ in 0..world.draw(|rng| *rng.pick(&self.stays)) {
                 self.budget.set(self.budget.get().saturating_sub(1));
+                if let Some(disaster) = self.disaster.get().filter(|at| at.budget == self.budget.get()) {
+                    world.lose_site(disaster.site);
+                }
                 client.sleep(Duration::from_nanos(world.draw(|rng| rng.below(self.pause_max)))).await;
 
                 let action = world.draw(|rng| *rng.pick(&self.actions));
@@ -190,6 +204,10 @@ impl Workload {
                 return;
             }
         }
+    }
+
+    fn is_mirrored(&self, image: &ImageModel) -> bool {
+        self.mirrored.get().is_some_and(|mirrored| mirrored.image.name == image.name)
     }
 
     fn draw_image(&self, client: &Client) -> Rc<ImageModel> {
@@ -222,11 +240,13 @@ impl Workload {
         }
 
         match action {
-            Action::PrepareMigration => return migration::prepare(client, image).await,
+            Action::PrepareMigration => {
+                return migration::prepare(client, image, self.is_mirrored(image)).await;
+            }
             Action::ExecuteMigration => return migration::execute(client, image).await,
             Action::CommitMigration => return migration::commit(client, image).await,
             Action::AbortMigration => return migration::abort(client, image).await,
-            Action::Migrate => return migration::migrate(client, image).await,
+            Action::Migrate => return migration::migrate(client, image, self.is_mirrored(image)).await,
             Action::MirrorSnapshot => return mirrored().snapshot(client).await,
             Action::ReadCopy => return mirrored().read_copy(client).await,
             Action::HandOver => return mirrored().hand_over(client).await,
@@ -259,7 +279,7 @@ impl Workload {
             Action::Clone(format) => handle.clone_snapshot(all, format).await,
             Action::Flatten => handle.image.flatten(|_, _| ()).await,
             Action::Sparsify => handle.image.sparsify(BLOCK, |_, _| ()).await,
-            Action::ToggleFeature => handle.toggle_feature().await,
+            Action::ToggleFeature => handle.toggle_feature(self.is_mirrored(image)).await,
             Action::RebuildObjectMap => handle.rebuild_object_map().await,
             _ => unreachable!("{action:?} needs no open image"),
         }

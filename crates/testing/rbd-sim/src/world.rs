@@ -11,7 +11,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use testkit::Agenda;
-use types::{SnapId, Utime};
+use types::{PoolId, SnapId, Utime};
 
 const START_SECS: u32 = 1_798_000_000;
 
@@ -19,6 +19,8 @@ pub(crate) enum Event {
     ToCluster(Client, Request),
     ToClient(Client, Delivery),
     FaultEnds(Client),
+    /// Nothing more will come of a client whose fault never ends.
+    Vanishes(Client),
     /// The OSD drops what only this removed snapshot needs.
     Trim(SnapId),
     /// A watch or a notify may have timed out.
@@ -31,6 +33,8 @@ pub(crate) struct World {
     pub osd: RefCell<Osd>,
     pub monitor: RefCell<Monitor>,
     pub faults: Faults,
+    /// No request to this site is answered any more.
+    pub lost_site: Cell<Option<PoolId>>,
     /// By global id.
     pub clients: RefCell<BTreeMap<u64, Client>>,
     pub counts: RefCell<BTreeMap<String, u64>>,
@@ -48,7 +52,8 @@ impl World {
             now: Cell::new(0),
             osd: RefCell::new(Osd::new(&mut rng)),
             monitor: RefCell::new(Monitor::new(&mut rng)),
-            faults: Faults::new(&mut rng),
+            faults: Faults::new(&mut rng, seed),
+            lost_site: Cell::new(None),
             slow_permille: *rng.pick(&[10, 60]),
             rng: RefCell::new(rng),
             clients: RefCell::default(),
@@ -91,6 +96,17 @@ impl World {
         *self.counts.borrow_mut().entry(what.to_owned()).or_default() += 1;
     }
 
+    pub fn lose_site(&self, site: PoolId) {
+        if self.lost_site.replace(Some(site)).is_none() {
+            self.trace(|| format!("FAULT: site {site} is lost for ever"));
+            self.count("faults: a lost site");
+        }
+    }
+
+    pub fn is_lost(&self, site: PoolId) -> bool {
+        self.lost_site.get() == Some(site)
+    }
+
     /// The first violation ends the run.
     pub fn fail(&self, violation: String) {
         self.trace(|| format!("VIOLATION: {violation}"));
@@ -113,6 +129,9 @@ impl World {
 
     fn happen(&self, event: Event) {
         match event {
+            Event::ToCluster(client, Request::Op(ask, _)) if self.is_lost(ask.object.locator.pool) => {
+                client.get_stuck();
+            }
             Event::ToCluster(client, Request::Op(ask, slot)) => {
                 let name = ask.object.name.clone();
                 let answer = self.run_on_osd(&client, ask);
@@ -124,6 +143,7 @@ impl World {
             }
             Event::ToClient(client, delivery) => client.receive(delivery),
             Event::FaultEnds(client) => client.recover(),
+            Event::Vanishes(client) => client.vanish(),
             Event::Trim(snap) => self.osd.borrow_mut().trim(snap, &self.monitor.borrow().removed_snaps),
             Event::OsdTick => {
                 let effects = self.osd.borrow_mut().watches.tick(self.utime());
