@@ -17,7 +17,8 @@ pub(crate) async fn audit(client: &Client, all: &Model, mirrored: Option<&Mirror
     }
 
     let is_reachable = |image: &Rc<ImageModel>| !client.world().is_lost(image.site.get());
-    let images: Vec<_> = all.images.borrow().iter().cloned().filter(is_reachable).collect();
+    let mut images = all.images.borrow().clone();
+    images.retain(is_reachable);
     for (at, image) in images.iter().enumerate().rev() {
         // An image that stays closed fails its audit below.
         let _ = restore(client, image).await;
