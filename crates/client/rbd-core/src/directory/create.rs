@@ -1,7 +1,7 @@
 //! Making an image. One that is half made never opens by its name.
 
 use super::entries::{enter, id_op, ignore, make_id_object, remove_parts};
-use super::partial::{reclaim_name, remove_abandoned};
+use super::unfinished::{BEING_MADE, UNFINISHED, reclaim_headerless};
 use crate::header::Rbd;
 use crate::ids::name_of;
 use crate::layout::{Layout, ORDERS};
@@ -9,7 +9,7 @@ use crate::names;
 use bytes::Bytes;
 use futures_util::future::join;
 use rados_core::op::Cmp;
-use rados_core::{Host, Op, Pool, Rados};
+use rados_core::{Op, Pool, Rados};
 use types::rbd::{feature, object_state};
 use types::{Errno, PoolId};
 
@@ -19,10 +19,6 @@ const ORDER: u8 = 22;
 const ID_MAX: usize = 14;
 /// The text in [`names::INFO`] once the pool has proven that it can hold images.
 const VALIDATED: &[u8] = b"overwrite validated";
-/// An xattr of a header: the image has never had its name, and so holds nobody's data.
-pub(super) const UNFINISHED: &[u8] = b"loligo.unfinished";
-/// The value of [`UNFINISHED`] while the image's maker may finish it.
-const BEING_MADE: &[u8] = b"1";
 /// `rbd_default_features` of stock: layering, exclusive-lock, object-map, fast-diff, deep-flatten.
 pub const DEFAULT_FEATURES: u64 = feature::LAYERING
     | feature::EXCLUSIVE_LOCK
@@ -129,7 +125,7 @@ pub(crate) async fn create_as<R: Rados>(
     how: &Create,
     state: u8,
 ) -> Result<String, Errno> {
-    let id = reserve(pool, name, how, async || ()).await?;
+    let id = reserve(pool, name, how).await?;
     let map = make_map(pool, &id, size, how, state);
 
     // The header comes last: a listed image without one is known to be garbage.
@@ -141,20 +137,6 @@ pub(crate) async fn create_as<R: Rados>(
     };
 
     let Err(e) = made.await else { return Ok(id) };
-    remove_parts(pool, name, &id).await?;
-    Err(e)
-}
-
-/// Makes an image that is listed and can be removed, but does not open by its name until [`finish`].
-pub(crate) async fn create_unfinished<R: Host>(
-    pool: &Pool<R>,
-    name: &str,
-    size: u64,
-    how: &Create,
-) -> Result<String, Errno> {
-    // A clone that has lost its name to this one would keep its parent's snapshot.
-    let id = reserve(pool, name, how, async || remove_abandoned(pool).await).await?;
-    let Err(e) = make_unfinished(pool, &id, size, how).await else { return Ok(id) };
     remove_parts(pool, name, &id).await?;
     Err(e)
 }
@@ -197,19 +179,13 @@ pub(super) async fn prepare<R: Rados>(pool: &Pool<R>, name: &str, how: &Create) 
 }
 
 /// Lists a new image, and gives its id. The entry leads to all other parts.
-async fn reserve<R: Rados>(
-    pool: &Pool<R>,
-    name: &str,
-    how: &Create,
-    after_reclaim: impl AsyncFnOnce(),
-) -> Result<String, Errno> {
+pub(super) async fn reserve<R: Rados>(pool: &Pool<R>, name: &str, how: &Create) -> Result<String, Errno> {
     prepare(pool, name, how).await?;
 
     let id = new_id(&pool.rados);
     match enter(pool, name, &id).await {
         Err(Errno::EEXIST) => {
-            reclaim_name(pool, name).await?;
-            after_reclaim().await;
+            reclaim_headerless(pool, name).await?;
             enter(pool, name, &id).await?;
         }
         entered => entered?,

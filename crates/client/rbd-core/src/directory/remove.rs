@@ -4,20 +4,21 @@
 //! Removing it again by its name ends well.
 
 use super::entries::{check_not_renamed, ignore, remove_parts};
-use super::partial::{claim_if_partial, is_unfinished, remove_abandoned};
 use super::trash::{
-    BY_USERS, TRASHED_BY_REMOVAL, end_mirroring, id_to_remove, restore, set_trash_state, state, trash,
-    trash_entry, trash_move_by, unlist,
+    BY_USERS, TRASHED_BY_REMOVAL, claim_if_partial, end_mirroring, id_to_remove, is_partial, restore,
+    set_trash_state, state, trash, trash_entry, trash_move_by, unlist,
 };
+use super::unfinished::{Stage, stage};
 use crate::header::{Header, Rbd, Snap};
+use crate::holders::{self, Command};
 use crate::ids::{id_of, name_of};
 use crate::mirror::pool as mirroring;
+use crate::names;
 use crate::notify::ClientId;
 use crate::state::{Image, Open};
 use crate::sync::{Boxed, GoOn};
-use crate::{names, removal};
 use messages::OsdFlags;
-use rados_core::{Host, Op, Pool, Rados};
+use rados_core::{Host, Note, Op, Pool, Rados};
 use std::time::Duration;
 use types::rbd::{feature, snap_ns};
 use types::{Errno, Utime};
@@ -174,14 +175,14 @@ async fn remove_content<R: Host, P: GoOn>(
     }
 
     // The snapshots of a partial image are nobody's. Its writer has a watch for as long as it lives.
-    let mut is_partial = false;
-    if name.is_none() && is_unfinished(pool, id).await? {
+    let mut is_claimed = false;
+    if name.is_none() && stage(pool, id).await? == Stage::Unfinished {
         check_closed(pool, id, None).await?;
-        is_partial = claim_if_partial(pool, id).await?;
+        is_claimed = claim_if_partial(pool, id).await?;
     }
 
     let stays = |Snap { info, .. }: &Snap| {
-        let is_disposable = is_partial || [snap_ns::MIRROR, snap_ns::TRASH].contains(&info.namespace.kind);
+        let is_disposable = is_claimed || [snap_ns::MIRROR, snap_ns::TRASH].contains(&info.namespace.kind);
         info.child_count > 0 || !is_disposable
     };
     if header.snaps.values().any(stays) {
@@ -215,7 +216,7 @@ async fn remove_content<R: Host, P: GoOn>(
 
     let removed = async {
         let _operating = image.operate().await;
-        image.remove_user_snaps(|_| is_partial).await?;
+        image.remove_user_snaps(|_| is_claimed).await?;
         image.remove_mirror_snaps(|_| true).await?;
 
         // What follows cannot be undone, so all refusals come first.
@@ -307,6 +308,20 @@ pub async fn trash_remove<R: Host, P: GoOn>(
     remove_from(pool, None, id, &|done, all| progress(done, all).go_on()).await
 }
 
+/// Removes the pool's partial images whose writers are gone. What fails here is left to the next call.
+pub(super) async fn remove_abandoned<R: Host>(pool: &Pool<R>) {
+    for (id, entry) in trash(pool).await.unwrap_or_default() {
+        if entry.deferment_end_time > pool.rados.now() || is_partial(pool, &id, &entry).await != Ok(true) {
+            continue;
+        }
+
+        match remove_from(pool, None, &id, &|_, _| Ok(())).await {
+            Ok(()) | Err(Errno::EBUSY | Errno::ENOENT) => {}
+            Err(e) => pool.rados.note(Note::Error, || format!("the partial image {id} stays: {e}")),
+        }
+    }
+}
+
 /// Removes those that users moved to the trash, and that may go by then. One that cannot go yet is tried
 /// again after the others: it may be the parent of one of them. Abandoned partial images go, too.
 pub async fn trash_purge<R: Host>(
@@ -326,7 +341,12 @@ pub async fn trash_purge<R: Host>(
         let before = left.len();
         let mut failed = Ok(());
         for id in std::mem::take(&mut left) {
-            match removal::remove_from_trash(pool, &id, true, |_, _| ()).await {
+            let remove = async {
+                holders::check(pool, &id, Command::Remove).await?;
+                trash_remove(pool, &id, true, |_, _| ()).await
+            };
+
+            match remove.await {
                 Ok(()) | Err(Errno::ENOENT) => {
                     done += 1;
                     progress(done, all);

@@ -1,11 +1,10 @@
 //! The trash: moving an image there, and restoring it.
 
-use super::create::UNFINISHED;
 use super::entries::{
     check_not_renamed, decoded, enter, ignore, leave, listed, listed_id, make_id_object, names_op,
     remove_id_object,
 };
-use super::partial::is_partial;
+use super::unfinished::{Stage, UNFINISHED, opens_as, stage};
 use crate::header::{Header, Rbd, input};
 use crate::ids::{id_of, name_of};
 use crate::migration::spec::Spec;
@@ -275,6 +274,42 @@ pub(crate) async fn restore<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> R
         Err(Errno::ESTALE) => unlist(pool, name, id).await.and(Err(Errno::EBUSY)),
         left => ignore(Errno::ENOENT, left.map(drop)),
     }
+}
+
+/// Whether an entry is that of an import or a copy that has not got its name, or is all that is left of an
+/// image.
+pub(super) async fn is_partial<R: Rados>(
+    pool: &Pool<R>,
+    id: &str,
+    entry: &TrashImage,
+) -> Result<bool, Errno> {
+    if entry.source != TRASHED_BY_REMOVAL || stage(pool, id).await? == Stage::Finished {
+        return Ok(false);
+    }
+
+    match name_of(pool, id).await {
+        Err(Errno::ENOENT) => Ok(true),
+        name => Ok(!opens_as(pool, &name?, id).await?),
+    }
+}
+
+/// Claims the image for a removal if it is a partial one. Its writer then cannot finish it.
+pub(super) async fn claim_if_partial<R: Rados>(pool: &Pool<R>, id: &str) -> Result<bool, Errno> {
+    let entry = match trash_entry(pool, id).await {
+        Err(Errno::ENOENT | Errno::EPERM) => return Ok(false),
+        entry => entry?,
+    };
+    if !is_partial(pool, id, &entry).await? {
+        return Ok(false);
+    }
+
+    set_trash_state(pool, id, state::REMOVING, entry.state).await?;
+    match name_of(pool, id).await {
+        Ok(name) => leave(pool, &name, id).await?,
+        Err(Errno::ENOENT) => {}
+        Err(e) => return Err(e),
+    }
+    Ok(true)
 }
 
 /// An image in the trash; ENOENT without it.
