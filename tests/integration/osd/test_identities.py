@@ -77,9 +77,8 @@ def test_an_osd_does_not_follow_monitors_that_have_lost_a_pool(pair: Cluster) ->
         pair.ceph("osd set noout")
         pair.ceph("osd unset noout")
 
-    # A monitor may also find out first, and stop.
     pair.start("osd.0")
-    wait_until("a daemon to refuse the other", pair.crashed)
+    wait_until("the OSD to stop", lambda: "they have different histories" in pair.log("osd.0"))
 
     pair.down()
     shutil.rmtree(store)
