@@ -64,7 +64,7 @@ for snapshot in days.values():
     fs.mkdir(f"/rules/.snap/{snapshot}", 0o755)
 loligo("ceph", "fs", "snap-schedule", "add", "/rules", "5000w")
 loligo("ceph", "fs", "snap-schedule", "retention", "add", "/rules", "1h2d1w")
-loligo("ceph", "fs", "snap-schedule", "add", "/rules", "1m")
+loligo("ceph", "fs", "snap-schedule", "add", "/rules", "1M")
 until("a scheduled run has pruned", lambda: len(folder_snapshots("/rules") & set(days.values())) <= 3, seconds=120)
 loligo("ceph", "fs", "snap-schedule", "deactivate", "/rules")
 left = folder_snapshots("/rules")
