@@ -180,6 +180,8 @@ fn run(seed: u64) {
         match (rng.below(40), model.names.iter().nth(rng.index(names.max(1)))) {
             (0, _) => {
                 lab.restart();
+                // These clients give no lease back, so those of the last daemon must end.
+                lab.wait(10);
                 check_snapshots(&mut lab, &model);
             }
             (1..=12, Some((_, ino))) => _ = lab.call(Y, &getattr(*ino)),
