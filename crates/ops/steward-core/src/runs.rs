@@ -245,12 +245,12 @@ mod tests {
             runs.by_hand_since
         };
 
-        assert_eq!(interrupt(10, Some("a")), Some(10));
-        assert_eq!(interrupt(20, None), Some(10));
-        assert_eq!(interrupt(30, Some("b")), Some(10));
         assert_eq!(interrupt(3600, None), None);
         assert_eq!(interrupt(3610, None), None);
-        assert_eq!(interrupt(3620, Some("c")), Some(3620));
+        assert_eq!(interrupt(3620, Some("a")), Some(3620));
+        assert_eq!(interrupt(3630, None), Some(3620));
+        assert_eq!(interrupt(3640, Some("b")), Some(3620));
+        assert_eq!(interrupt(7200, None), None);
     }
 
     #[test]
