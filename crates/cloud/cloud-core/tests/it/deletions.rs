@@ -10,8 +10,11 @@ const DELETE_PROJECT: &str = "DELETE /identity/v3/projects/^project";
 
 /// A scene whose second project can be deleted.
 pub fn without_strangers_data() -> Scene {
-    let scene = Scene::default();
+    let mut scene = Scene::default();
     let project = scene.names["^project"].clone();
+
+    // The parts of these resources stay behind, so the host must not ask for its state.
+    scene.has_agent = false;
 
     scene.with_change(|state| {
         state.compute.servers.remove_by_for_cloud(ServersBy::Project(&project));
