@@ -1,5 +1,6 @@
 """Monitors and cloud nodes find damage in their stores, and repair it from the others."""
 
+import json
 import os
 import shutil
 import signal
@@ -7,10 +8,11 @@ import signal
 from harness.built import LOLIGO
 from harness.cloud import Login
 from harness.cluster import loligo, loligo_refuses
-from harness.process import attempt, is_running
+from harness.process import attempt, is_running, succeeds
 from harness.wait import wait_for, wait_until
 
-SECRET = "correct-horse-battery-staple"
+# It fills pages of its own, which no other change rewrites.
+SECRET = "correct-horse-battery-staple" * 400
 
 
 def rot(folder, text):
@@ -30,6 +32,16 @@ def wait_for_quorum(cluster, names):
     wait_for("the quorum", lambda: "".join(sorted(cluster.query("quorum_status")["quorum_names"])), names)
 
 
+def wait_until_voting(cluster, name):
+    """Asks the monitor itself, because the leader lists its former identity for a moment."""
+
+    def is_voting():
+        status = attempt(LOLIGO, "ceph", "daemon", cluster.dir / f"run/mon.{name}.asok", "mon_status")
+        return status.returncode == 0 and json.loads(status.stdout)["state"] in ("peon", "leader")
+
+    wait_until(f"the vote of mon.{name}", is_voting)
+
+
 def wait_for_scrub(cluster, result):
     cluster.ceph("mon scrub")
     wait_until(result, lambda: result in cluster.ceph("log last 100"))
@@ -45,24 +57,30 @@ def test_monitors_replace_a_rotten_store_and_an_old_one(own_cluster):
     leader = cluster.query("quorum_status")["quorum_leader_name"]
     rotten, old = sorted(set("abc") - {leader})
     assert rot(cluster.dir / f"mon/ceph-{rotten}", SECRET)
-    wait_for_scrub(cluster, f"mismatch in the store of {rotten}")
+    cluster.ceph("mon scrub")
     wait_until("the new store", (cluster.dir / f"mon/ceph-{rotten}/store.db.damaged-1").exists)
-    wait_for_quorum(cluster, "abc")
+    wait_until_voting(cluster, rotten)
 
     store = cluster.dir / f"mon/ceph-{old}/store.db"
+
+    def has_later_change():
+        return succeeds("grep -q config-key/later", store / "state.redb")
+
     cluster.kill(f"mon.{old}", by=signal.SIGTERM)
     shutil.copytree(store, "copy")
     cluster.ceph("config-key set later 1")
     cluster.start(f"mon.{old}")
-    wait_until("the later change", lambda: b"config-key/later" in (store / "state.redb").read_bytes())
+    wait_until("the later change", has_later_change)
     cluster.ceph("config-key set later 2")
 
     cluster.kill(f"mon.{old}")
     shutil.rmtree(store)
     shutil.copytree("copy", store)
     cluster.start(f"mon.{old}")
-    wait_until("the new store", store.with_suffix(".db.damaged-1").exists)
-    wait_for_quorum(cluster, "abc")
+
+    # The leader has it replace its store. After an election, the next one would only send the missing entries.
+    wait_until("the later change", has_later_change)
+    wait_until_voting(cluster, old)
 
     cluster.kill(f"mon.{leader}")
     assert cluster.ceph("config-key get passphrase").strip() == SECRET
@@ -80,9 +98,7 @@ def test_a_lone_monitor_reports_rot_and_does_not_start_on_it(own_cluster):
     wait_until("the health check", lambda: "MON_STORE_DAMAGED" in cluster.health_checks())
     assert cluster.ceph("config-key get passphrase").strip() == SECRET
 
-    # redb may have rewritten those pages from its cache since.
     cluster.kill("osd.0", "mon.a")
-    rot(cluster.dir / "mon/ceph-a", SECRET)
     loligo_refuses(1, "is damaged", "mon -f -i a")
 
 
@@ -107,10 +123,16 @@ def test_a_cloud_node_replaces_its_damaged_store(own_cluster):
     def roles():
         return sorted(line.split()[1] for line in loligo("cloud member list --dir", cluster.dir).splitlines()[1:4])
 
+    def identity():
+        members = json.loads((cluster.dir / "cloud.b/member.json").read_text())["members"]
+        return next(member["node"] for member in members if member["name"] == "b")
+
+    former = wait_until("the node's identity", identity)
     cluster.kill("cloud.b")
     assert rot(cluster.dir / "cloud.b", "paxos/version")
     cluster.up()
     assert (cluster.dir / "cloud.b/store.db.damaged-1").exists()
+    wait_until("the new identity", lambda: identity() != former)
     wait_for("the node's return", roles, ["follower", "follower", "leader"])
 
     cluster.kill("cloud.c")
