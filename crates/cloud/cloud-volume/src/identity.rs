@@ -1,8 +1,8 @@
 //! Which volume an RBD image belongs to, where its name does not tell.
 //!
-//! An imported or managed volume keeps a name such as `vm-100-disk-0`, which Proxmox gives out again. So its image is
-//! tagged with the volume's id, and a job touches an image of that name only if it has the tag. Unlike the
-//! image's RBD id, the tag outlasts a restore, a migration and a failover.
+//! An imported or managed volume keeps a name such as `vm-100-disk-0`, which Proxmox gives out again. So its
+//! image is tagged with the volume's id, and a job touches an image of that name only if it has the tag.
+//! Unlike the image's RBD id, the tag outlasts a restore, a migration and a failover.
 
 use cloud_api::import::Kind;
 use cloud_state::compute::Imported;

@@ -85,7 +85,7 @@ pub enum DiskJob {
         /// Its size.
         bytes: u64,
     },
-    /// It is as it was at [`BEFORE_RESIZE`], if there is such a snapshot. Its newer content goes to the trash.
+    /// It is as it was at [`BEFORE_RESIZE`], if there is such a snapshot. Newer content goes to the trash.
     GoBack {
         name: String,
         /// An older snapshot is of an earlier resize, and is only removed. Records have none: it is looked up
