@@ -8,9 +8,8 @@ use cloud_state::{balancer, key_manager};
 
 const DELETE_PROJECT: &str = "DELETE /identity/v3/projects/^project";
 
-/// A scene whose second project can be deleted.
-pub fn without_strangers_data() -> Scene {
-    let mut scene = Scene::default();
+/// Removes what keeps the second project from being deleted.
+pub fn without_strangers_data(mut scene: Scene) -> Scene {
     let project = scene.names["^project"].clone();
 
     // The parts of these resources stay behind, so the host must not ask for its state.
@@ -48,7 +47,7 @@ fn a_project_with_data_is_not_deleted() {
         assert!(message.contains(&format!("; {kind} ")), "{kind}: {message}");
     }
 
-    assert_eq!(without_strangers_data().call("admin", DELETE_PROJECT).status, 204);
+    assert_eq!(without_strangers_data(scene).call("admin", DELETE_PROJECT).status, 204);
 }
 
 #[test]

@@ -177,7 +177,7 @@ fn a_secret_goes_when_it_expires() {
 
 #[test]
 fn a_deleted_project_takes_its_containers_and_quota_with_it() {
-    let mut s = crate::deletions::without_strangers_data();
+    let mut s = crate::deletions::without_strangers_data(Scene::default());
     assert_eq!(s.call("admin", "DELETE /identity/v3/projects/^project").status, 204);
 
     let all = &s.state().key_manager;

@@ -135,7 +135,7 @@ fn a_shared_group_is_joined_and_never_changed_by_its_target() {
         member 404 GET rbac-policies/$grant"#,
         share("security_group", "$security-groups", "shared", "^project"),
     );
-    play(&mut crate::deletions::without_strangers_data(), &script);
+    play(&mut crate::deletions::without_strangers_data(Scene::default()), &script);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn a_deleted_project_is_the_target_of_no_policy() {
         member 404 GET networks/$outside"#,
         share("network", "$outside", "external", "^project"),
     );
-    play(&mut crate::deletions::without_strangers_data(), &script);
+    play(&mut crate::deletions::without_strangers_data(Scene::default()), &script);
 }
 
 #[test]

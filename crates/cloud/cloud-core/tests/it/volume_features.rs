@@ -149,7 +149,7 @@ fn a_group_holds_its_volumes_and_snapshots_and_takes_them_along() {
 
 #[test]
 fn a_project_has_its_default_type_until_it_is_deleted() {
-    let mut s = crate::deletions::without_strangers_data();
+    let mut s = Scene::default();
     for project in ["$project", "^project"] {
         let line =
             format!(r#"PUT /volume/v3/default-types/{project} {{"default_type":{{"volume_type":"luks"}}}}"#);
@@ -160,6 +160,8 @@ fn a_project_has_its_default_type_until_it_is_deleted() {
         request(&mut s, "member", r#"POST /volumes {"volume":{"size":1}}"#, 202)["volume"]["encrypted"],
         true
     );
+
+    let mut s = crate::deletions::without_strangers_data(s);
     assert_eq!(s.call("admin", "DELETE /identity/v3/projects/^project").status, 204);
 
     let all = &s.state().volume;
