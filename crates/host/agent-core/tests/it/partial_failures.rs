@@ -108,30 +108,24 @@ fn a_host_without_the_storage_is_named_and_stays_fenced_until_it_has_it_again() 
     await_return(&mut w, &id);
 }
 
-/// The second host is fenced, and its member leads. Only the first member runs beside it.
-fn two_members_with_a_fenced_leader() -> (World, String) {
-    let (mut w, id) = hyperconverged(8, 1);
-    w.inflict(1, Fault::NoStorage, LONG);
-    until(&mut w, runs_elsewhere(&id, 1));
+#[test]
+fn two_members_raise_and_lift_the_fence_of_their_leaders_host() {
+    let (mut w, id) = hyperconverged(8, 0);
     w.command(|_| Command::Remove(members::name(2))).unwrap();
     wait(&mut w, 10);
+    assert_eq!(w.members.leader(), Some(0));
 
-    for _ in 0..20 {
-        if w.members.leader() == Some(1) {
-            return (w, id);
-        }
+    w.inflict(0, Fault::NoStorage, LONG);
+    until(&mut w, runs_elsewhere(&id, 0));
+    assert_eq!(w.fences.blocklist, [address(0)].into());
+    assert!(w.command(|_| Command::Remove(members::name(1))).is_none());
 
-        w.members.kill(0, Duration::from_secs(3));
-        until(&mut w, |w| w.members.leader().is_some());
+    // Either member can win these elections.
+    for _ in 0..4 {
+        w.members.kill(1, Duration::from_secs(3));
+        wait(&mut w, 15);
+        assert_eq!(w.members.leader(), Some(1));
     }
-    panic!("the second member never leads");
-}
-
-#[test]
-fn two_members_lift_the_fence_of_their_leaders_host() {
-    let (mut w, id) = two_members_with_a_fenced_leader();
-    assert!(time(&mut w, |w| w.members.leader() == Some(0)) < 10);
-    assert!(w.command(|_| Command::Remove(members::name(0))).is_none());
 
     await_return(&mut w, &id);
     assert!(w.fences.blocklist.is_empty());
