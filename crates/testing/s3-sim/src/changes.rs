@@ -19,7 +19,7 @@ pub struct ObjectChange {
 
 impl ObjectChange {
     /// With the stamp of its commit. `None` for a request that neither adds nor removes a version.
-    fn of(request: &Ask) -> Option<(u64, ObjectChange)> {
+    pub fn of(request: &Ask) -> Option<(u64, ObjectChange)> {
         let data = &request.ops.first()?.data;
         if !request.object.name.starts_with(b"index.") || !data.starts_with(COMMIT) {
             return None;

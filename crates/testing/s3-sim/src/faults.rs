@@ -55,7 +55,12 @@ impl Faults {
             outages: world.below(2) == 0,
             resends: world.below(2) == 0,
             wrong_clocks: world.below(3) == 0,
-            data_skew: if world.below(10) == 0 { draw_skew(world) } else { 0 },
+            data_skew: match world.below(10) {
+                0 => draw_skew(world),
+                // Only a clock that is behind lets late writes through.
+                1..4 => -(world.below(SKEW_MAX) as i64),
+                _ => 0,
+            },
             lasting: if world.below(3) == 0 { Some(Lasting::draw(world)) } else { None },
         }
     }

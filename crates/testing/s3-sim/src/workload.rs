@@ -467,6 +467,15 @@ impl Client {
     }
 
     async fn step(&self) -> Result<(), Error> {
+        // By chance alone, few deletions would fall between a write and its resend.
+        if let Some(change) = self.world.unanswered.take()
+            && let Some(name) = NAMES.into_iter().find(|name| change.name == *name)
+            && self.world.below(2) == 0
+        {
+            self.delete((BUCKETS[0], name), &*self.bucket(BUCKETS[0]).await?).await;
+            return Ok(());
+        }
+
         let key = (self.pick(&BUCKETS), self.pick(&NAMES));
         let bucket = self.bucket(key.0).await?;
         match self.world.below(100) {

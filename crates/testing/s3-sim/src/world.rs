@@ -1,6 +1,6 @@
 //! [`World`]: tasks, a clock, and an OSD for each pool behind a network that keeps no order.
 
-use crate::changes::ChangeLog;
+use crate::changes::{ChangeLog, ObjectChange};
 use crate::faults::{Faults, Lasting};
 use bytes::Bytes;
 use messages::osd_op::OpReply;
@@ -93,6 +93,8 @@ pub struct World {
     /// The format level in use.
     pub storage_level: Cell<u16>,
     pub(crate) changes: RefCell<ChangeLog>,
+    /// The last change whose answer was lost, until a client takes it as its target.
+    pub(crate) unanswered: Cell<Option<ObjectChange>>,
     /// Blobs that a collector has begun to release.
     released: RefCell<BTreeSet<String>>,
     agenda: RefCell<Agenda<Event>>,
@@ -123,6 +125,7 @@ impl World {
             is_full,
             storage_level: 4.into(),
             changes: RefCell::default(),
+            unanswered: Cell::default(),
             released: RefCell::default(),
             agenda,
             tasks,
@@ -399,6 +402,9 @@ impl Flight {
     fn lose_session(self) {
         let world = self.process.world();
         let has_run = world.below(4) > 0 && world.serve(&self.request).result >= 0;
+        if has_run && let Some((_, change)) = ObjectChange::of(&self.request) {
+            world.unanswered.set(Some(change));
+        }
 
         let longest = if world.below(10) == 0 { DELAY_MAX * SECOND } else { SECOND };
         world.after(world.below(longest), Some(self.process.clone()), move || {
