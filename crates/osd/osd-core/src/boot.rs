@@ -150,7 +150,7 @@ impl OsdCore {
     }
 
     fn send_boot(&mut self) {
-        if self.is_held_down() || !self.reaches_peers() {
+        if self.is_held_down() || !self.reaches_peers() || self.mon.other_history.is_some() {
             return;
         }
 

@@ -239,6 +239,9 @@ pub(crate) struct MonState {
     pub newest_known: Option<Epoch>,
     /// The epoch whose incremental does not lead from our newest map to the one that it promises.
     pub mismatch: Option<Epoch>,
+    /// Set once the monitors' maps have proven to be of another history: when the OSD ends, and why. It takes
+    /// no map and does not boot meanwhile.
+    pub other_history: Option<(Duration, String)>,
     /// This session has yet to claim the OSD's place in the CRUSH map.
     pub must_claim_location: bool,
     pub up_thru_wanted: Epoch,
@@ -653,6 +656,7 @@ impl OsdCore {
             self.send_cluster_log();
             self.tick_boot();
             self.tick_duplicates(store);
+            self.tick_map_check();
             self.tick_stalls(store);
             self.tick_fullness(store);
             self.tend_maps(store);

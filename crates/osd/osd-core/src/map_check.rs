@@ -5,12 +5,16 @@
 //! used epochs again. Their maps may then lack pools, snapshots, fences and the intervals in which PGs took
 //! writes. To follow them could delete data, so the OSD stops.
 
-use crate::core::OsdCore;
+use crate::core::{OsdCore, Phase};
 use crate::event::LogLevel;
 use messages::{MMonGetOsdMap, MOsdMap};
 use objstore::ObjectStore;
+use std::time::Duration;
 use types::Epoch;
 use types::osdmap::OsdMap;
+
+/// An OSD that is not up ends after this time, in which its reason reaches the cluster log.
+const LINGER: Duration = Duration::from_secs(5);
 
 /// True for two copies of one epoch of one history, even if different programs have computed them.
 fn is_same_epoch(ours: &OsdMap, theirs: &OsdMap) -> bool {
@@ -40,7 +44,7 @@ impl OsdCore {
         }
 
         let newest = self.sb.newest_map;
-        if self.mon.mismatch != Some(newest.next()) {
+        if self.mon.mismatch != Some(newest.next()) || self.mon.other_history.is_some() {
             return;
         }
         let Some(bytes) = msg.maps.get(&newest) else { return };
@@ -62,7 +66,19 @@ impl OsdCore {
              If the monitors' store has gone back, stop them, and use a newer store or `loligo mon rebuild`",
             ours.modified, theirs.modified
         );
-        self.stop(reason, true);
+        if self.phase == Phase::Active {
+            return self.stop(reason, true);
+        }
+
+        // This is the only sign that the monitors get of their fault.
+        self.cluster_log(LogLevel::Error, format!("osd.{} stops: {reason}", self.cfg.whoami));
+        self.mon.other_history = Some((self.mono + LINGER, reason));
+    }
+
+    pub(crate) fn tick_map_check(&mut self) {
+        if let Some((_, reason)) = self.mon.other_history.take_if(|(at, _)| self.mono >= *at) {
+            self.stop(reason, true);
+        }
     }
 
     /// The incremental comes along, so that it can be shared with clients.

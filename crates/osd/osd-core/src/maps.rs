@@ -31,6 +31,10 @@ fn split_maps(msg: &mut MOsdMap, next: Epoch) -> Option<MOsdMap> {
 impl OsdCore {
     /// A map message, from a monitor or from another OSD.
     pub(crate) fn on_osd_map(&mut self, msg: &MOsdMap, store: &mut dyn ObjectStore) {
+        if self.mon.other_history.is_some() {
+            return;
+        }
+
         self.map_messages.push_back(msg.clone());
         self.take_map_messages(store);
     }

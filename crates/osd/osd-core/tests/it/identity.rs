@@ -182,6 +182,14 @@ fn maps_of_another_history_stop_the_osd() {
     assert_eq!(osd.sent::<MMonGetOsdMap>()[0].full_first, Epoch(1));
 
     osd.hear(&full(&monitors));
+    osd.hear(&full(&incremental(&monitors).1));
+    osd.hear(&MMonGetVersionReply { handle: 1, version: 1, oldest_version: 1 });
+    for _ in 0..10 {
+        osd.pass_second();
+    }
+
+    assert_eq!(osd.core.map().epoch, Epoch(1));
+    assert!(osd.sent::<MOsdBoot>().is_empty());
     assert!(osd.failure().contains("different histories"), "{:?}", osd.effects);
 }
 
