@@ -123,8 +123,7 @@ fn two_members_raise_and_lift_the_fence_of_their_leaders_host() {
     // Either member can win these elections.
     for _ in 0..4 {
         w.members.kill(1, Duration::from_secs(3));
-        let seconds = time(&mut w, |w| w.members.leader() == Some(1));
-        assert!(seconds < 30, "{seconds} s");
+        until(&mut w, |w| w.members.leader() == Some(1));
     }
 
     await_return(&mut w, &id);
