@@ -217,9 +217,8 @@ def test_qemu_writes_zeroes_and_compares_and_the_export_passes_to_no_later_image
 
 
 def test_no_command_destroys_an_exported_image(gateway, disk, image):
-    # Stock logs the refusal, and then exits with the error of its next step.
     for command in ["rm --no-progress", "trash mv"]:
-        refused(2, "failed to add image to trash: .* busy", f"rbd {command}", image)
+        refused(16, "failed to add image to trash: .* busy", f"rbd {command}", image)
 
     loligo("rbd snap create --no-progress", f"{image}@empty")
     loligo("rbd export-diff --no-progress", image, "diff")

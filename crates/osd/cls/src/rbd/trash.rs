@@ -13,6 +13,10 @@ fn key(id: &str) -> String {
     format!("id_{id}")
 }
 
+fn hold_key(id: &str) -> String {
+    format!("loligo_hold_{id}")
+}
+
 /// string id, TrashImageSpec. EBUSY while the image has a hold, which an iSCSI export sets.
 pub fn trash_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
@@ -24,7 +28,7 @@ pub fn trash_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if read_opt::<TrashImage>(ctx, &key(&id))?.is_some() {
         return Err(Errno::EEXIST.into());
     }
-    if has_key(ctx, &format!("loligo_hold_{id}"))? {
+    if has_key(ctx, &hold_key(&id))? {
         return Err(Errno::EBUSY.into());
     }
 
@@ -60,6 +64,12 @@ pub fn trash_state_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let id = d.string()?;
     let new = d.u8()?;
     let expected = d.u8()?;
+
+    // Ceph's librbd makes this call after a refused `trash_add`. ENOENT would mean "deleted" to its user.
+    if !has_key(ctx, &key(&id))? && has_key(ctx, &hold_key(&id))? {
+        return Err(Errno::EBUSY.into());
+    }
+
     let mut spec: TrashImage = read_key(ctx, &key(&id))?;
     if spec.state == expected {
         spec.state = new;
