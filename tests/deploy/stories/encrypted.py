@@ -19,7 +19,8 @@ def refuse_without_means(admin, container):
     """A container has no device-mapper, and this one has no cryptsetup at first."""
     container("ceph-volume lvm batch --report --dmcrypt /dev/sdb", "needs cryptsetup", "apt-get install cryptsetup-bin", code=1)
     container("mkfs.ext4 -q /dev/sdb")
-    admin("ceph-deploy osd create --dmcrypt --zap-disk ceph2:sdb --yes-i-really-mean-it", "installing by apt-get", "device-mapper", code=1)
+    create = "ceph-deploy osd create --dmcrypt --zap-disk ceph2:sdb --yes-i-really-mean-it"
+    admin(create, "installing by apt-get", "device-mapper", code=1)
     container("blkid -p /dev/sdb; test ! -e /var/lib/loligo/osds", "ext4")
 
 

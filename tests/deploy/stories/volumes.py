@@ -31,7 +31,8 @@ def wipe_cephs_disk(admin: Host, host: Host) -> None:
     admin("ceph-deploy disk zap ceph2:vdb", "held by /dev/mapper/old-foreign", code=1)
 
     # A takeover leaves it inactive.
-    host("lvchange -an old/osd-db; ceph-volume lvm zap --destroy old/osd-db; ceph-volume lvm zap --destroy --yes-i-really-mean-it old/foreign")
+    host("lvchange -an old/osd-db; ceph-volume lvm zap --destroy old/osd-db")
+    host("ceph-volume lvm zap --destroy --yes-i-really-mean-it old/foreign")
     assert host("lvs --noheadings -o lv_name old") == "osd-block"
 
     admin(f"ceph osd new {uuid} 7")

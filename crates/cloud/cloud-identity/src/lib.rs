@@ -2,7 +2,8 @@
 //!
 //! Ring 2. Its records, tokens and callers are in [`cloud_state::identity`].
 //! - `routes`: paths with their rules. `policy`: the rules. `bootstrap`: the records of a new cloud.
-//! - `administrators`: the cloud always keeps one, and its steward. `project_data`: a project with data stays.
+//! - `administrators`: the cloud always keeps one, and its steward. `project_data`: a project with data
+//!   stays.
 //! - `login`, `tokens`: from a password to a token. `passwords` checks and sets them.
 //! - `factors`, `enroll`: TOTP. `openid`: single sign-on. `federated_users`: whom that logs in.
 //! - `leavers`: the end of such a user's access.

@@ -1,5 +1,5 @@
-//! Requests that may be larger than the API's other bodies: those that can list all members of a load balancer,
-//! and those with a guest's TPM or UEFI variables.
+//! Requests that may be larger than the API's other bodies: those that can list all members of a load
+//! balancer, and those with a guest's TPM or UEFI variables.
 
 use crate::shell::Shell;
 use bytes::Bytes;

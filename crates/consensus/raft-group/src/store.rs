@@ -443,8 +443,8 @@ fn sum_staged(db: &Database) -> anyhow::Result<Option<Sum>> {
 }
 
 fn write(db: &Database, fence: &mut Fence, jobs: &[Write]) -> anyhow::Result<()> {
-    // After a crash, redb takes rot in a one-phase commit for an interrupted write, and drops that commit. The
-    // log can repeat a change of the state, but a vote or an entry would be forgotten.
+    // After a crash, redb takes rot in a one-phase commit for an interrupted write, and drops that commit.
+    // The log can repeat a change of the state, but a vote or an entry would be forgotten.
     let is_repeatable = |job: &Write| matches!(job, Write::Apply(..) | Write::Stage(_) | Write::Scrub(_));
     let mut t = db.begin_write()?;
     t.set_two_phase_commit(!jobs.iter().all(is_repeatable));

@@ -37,7 +37,8 @@ pub trait Machine {
     /// The newest format level that this machine reads. Its member announces it to the others.
     const NEWEST_LEVEL: u16 = levels::FIRST;
 
-    /// The format level from which the members compare their stores. Below it, the leader scrubs only its own.
+    /// The format level from which the members compare their stores. Below it, the leader scrubs only its
+    /// own.
     const SCRUB_LEVEL: u16 = levels::FIRST;
 
     /// The time between two scrubs. With zero, none begins by itself.

@@ -161,8 +161,8 @@ impl State {
         self.store.flush();
     }
 
-    /// No reconnect brings leases back, but libcephfs keeps those on directories that are in use. So until they
-    /// have ended, a client with a cap on such a directory or its parent is taken to have one.
+    /// No reconnect brings leases back, but libcephfs keeps those on directories that are in use. So until
+    /// they have ended, a client with a cap on such a directory or its parent is taken to have one.
     pub(crate) fn assume_former_leases(&mut self, dir: Ino, name: &[u8], author: ClientId) {
         if self.recovery.former_leases.is_empty() || !self.is_serving() {
             return;

@@ -96,8 +96,8 @@ pub(crate) struct Recovery {
     pub loads: usize,
     /// The clients that have yet to be sent the realms as they are now.
     pub outdated: Vec<ClientId>,
-    /// The clients that may still trust leases of the last daemon, each with the directories on whose names it
-    /// is taken to have one.
+    /// The clients that may still trust leases of the last daemon, each with the directories on whose names
+    /// it is taken to have one.
     pub former_leases: BTreeMap<ClientId, BTreeSet<Ino>>,
     /// The inodes of all reconnected caps have been loaded.
     pub is_done: bool,

@@ -1,7 +1,7 @@
 //! [`Rados`]: objects in memory, for tests of a store and of what is built on it.
 //!
-//! It has the operations that a store uses, and keeps snapshots only when it is told to. Like an OSD, it keeps the order of the requests
-//! on one object, and no other.
+//! It has the operations that a store uses, and keeps snapshots only when it is told to. Like an OSD, it
+//! keeps the order of the requests on one object, and no other.
 
 use crate::output::Output;
 use crate::state::Store;

@@ -31,8 +31,8 @@ impl Store {
         self.now().min(end_of_second)
     }
 
-    /// [`Store::osd_seconds`], or a somewhat earlier second that costs no request. That is safe for setting a deadline, and
-    /// for deciding that one has passed.
+    /// [`Store::osd_seconds`], or a somewhat earlier second that costs no request. That is safe for setting a
+    /// deadline, and for deciding that one has passed.
     pub(crate) async fn recent_osd_seconds(&self) -> u64 {
         let validity = Duration::from_secs(self.tuning.fence) / 4;
         match self.clock_reading.get() {

@@ -1,8 +1,8 @@
 //! [`VolatileState`]: what one process sees besides the committed state.
 
 use crate::event::{Role, SessionId};
+use crate::mon::last_scrub::LastScrub;
 use crate::mon::probes::Probes;
-use crate::mon::scrub::LastScrub;
 use crate::osd::{Limping, OldClients, Silences, Stalls};
 use crate::periodic::Periodic;
 use crate::session::Session;

@@ -28,7 +28,8 @@ impl Cluster {
         Ok(say::line(&line)?)
     }
 
-    /// A restored cloud with disks in the cluster `other` writes to them, so it must not run beside its original.
+    /// A restored cloud with disks in the cluster `other` writes to them, so it must not run beside its
+    /// original.
     pub(crate) async fn check_may_use(&self, other: &str) -> anyhow::Result<()> {
         let pause = Pause::read(&self.keys(keys::PAUSE).await?);
         ensure!(

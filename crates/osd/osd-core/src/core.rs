@@ -8,7 +8,7 @@
 
 use crate::config::{OsdConfig, planted};
 use crate::counters::{Declared, Window};
-use crate::duplicate::Duplicates;
+use crate::duplicate_state::Duplicates;
 use crate::event::{LogLevel, Net, OsdEffect, OsdEvent, SessionId};
 use crate::fair_queue::FairQueue;
 use crate::heartbeat::Heartbeats;

@@ -1,11 +1,12 @@
 //! An OSD is one process. A second one comes from a copy of its disk, as after a virtual host was cloned.
 //!
-//! The monitors mark an OSD down when another process boots with its id, because they cannot tell a copy from a
-//! restart. So a process that finds its id up at another address first pings that address. If it is answered,
-//! it ends without a boot, and the cluster never sees its outdated data.
+//! The monitors mark an OSD down when another process boots with its id, because they cannot tell a copy from
+//! a restart. So a process that finds its id up at another address first pings that address. If it is
+//! answered, it ends without a boot, and the cluster never sees its outdated data.
 
 use crate::config::planted;
 use crate::core::{OsdCore, Phase};
+use crate::duplicate_state::OtherProcess;
 use crate::event::{LogLevel, Net, OsdEffect, SessionId};
 use messages::{MOsdPing, Message, ping_op};
 use objstore::ObjectStore;
@@ -15,41 +16,9 @@ use types::{AddrVec, Epoch};
 /// A process that neither answers nor refuses for so long counts as gone.
 const PATIENCE: Duration = Duration::from_secs(3);
 const PING_INTERVAL: Duration = Duration::from_millis(500);
-/// A process can meet so many dead ones: its predecessor, and a late boot of that.
-const DEAD_MAX: u32 = 2;
-/// Beyond that, two living processes do not reach each other. Each waits ever longer before it boots again.
-const BACKOFF_MIN: Duration = Duration::from_secs(30);
-const BACKOFF_MAX: Duration = Duration::from_secs(3600);
-/// A duplicate ends after this time, in which its line reaches the cluster log. If both processes have asked to
-/// boot at once, it may also turn out to be the one that is up.
+/// A duplicate ends after this time, in which its line reaches the cluster log. If both processes have asked
+/// to boot at once, it may also turn out to be the one that is up.
 const LINGER: Duration = Duration::from_secs(5);
-
-/// The process that the map has up under our id. Times are monotonic.
-struct OtherProcess {
-    up_from: Epoch,
-    heartbeat_addrs: [(Net, AddrVec); 2],
-    seen_at: Duration,
-    next_ping: Duration,
-    is_gone: bool,
-}
-
-#[derive(Default)]
-pub(crate) struct Duplicates {
-    other: Option<OtherProcess>,
-    /// How many other processes this one has met.
-    count: u32,
-    /// Set once another process has answered: when this one ends, and why.
-    end: Option<(Duration, String)>,
-}
-
-impl Duplicates {
-    fn backoff(&self) -> Duration {
-        match self.count.checked_sub(DEAD_MAX + 1) {
-            Some(doublings) => BACKOFF_MIN.saturating_mul(2u32.saturating_pow(doublings)).min(BACKOFF_MAX),
-            None => Duration::ZERO,
-        }
-    }
-}
 
 impl OsdCore {
     /// True while this process must not boot, since another may be this OSD. Pings that one meanwhile.

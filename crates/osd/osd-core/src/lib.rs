@@ -19,6 +19,7 @@ mod copies;
 mod core;
 mod counters;
 mod duplicate;
+mod duplicate_state;
 pub mod event;
 mod fair_queue;
 mod fast_reads;

@@ -36,7 +36,8 @@ impl OsdCore {
         }
     }
 
-    /// Looks at a message of the monitors before its maps are taken, and stops the OSD if they are not its own.
+    /// Looks at a message of the monitors before its maps are taken, and stops the OSD if they are not its
+    /// own.
     pub(crate) fn check_history(&mut self, msg: &MOsdMap, store: &dyn ObjectStore) {
         let cluster = self.sb.cluster_fsid;
         if msg.fsid != cluster {

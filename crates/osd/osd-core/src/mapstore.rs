@@ -187,8 +187,8 @@ impl MapStore {
         Ok(taken)
     }
 
-    /// The map to which an incremental leads. `None` if it does not fit `previous`, or if the result lacks the
-    /// checksum that it promises.
+    /// The map to which an incremental leads. `None` if it does not fit `previous`, or if the result lacks
+    /// the checksum that it promises.
     pub(crate) fn apply(
         &self,
         epoch: Epoch,

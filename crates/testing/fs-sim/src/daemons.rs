@@ -1,9 +1,8 @@
 //! The shell of the MDS daemons in the simulation.
 
 use crate::clock::Clock;
-use crate::lasting::Host;
 use crate::net::{MONITOR, OSD, Process, address};
-use crate::world::{Ev, MdsProcess, World};
+use crate::world::{Ev, Host, MdsProcess, World};
 use denc::Features;
 use mds_core::daemon::{Daemon, Effect, Event, Exit, Identity, Options};
 use messages::{MOsdOp, Message};

@@ -4,21 +4,11 @@ use crate::client::{Call, DirEntry, Handle};
 use crate::model::{Key, NAMES, ROOT};
 use crate::net::{MONITOR, Process};
 use crate::workload::{ROOT_HANDLE, removal};
-use crate::world::World;
+use crate::world::{Host, World};
 use sim::clock::SEC;
 
 /// Beyond the end of every run.
 const FOR_EVER: u64 = 1_000_000 * SEC;
-
-/// The host of a daemon.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Host {
-    Sound,
-    /// No process starts there any more.
-    Dead,
-    /// Its processes run, but reach this one no more, or nobody.
-    CutOff(Option<Process>),
-}
 
 impl World {
     /// The rank's host fails for good, if another is left. That one must take over.
@@ -48,8 +38,8 @@ impl World {
         Some(())
     }
 
-    /// The data pool never answers again. Names must still change, and the journal must still be trimmed, also
-    /// by the next daemon.
+    /// The data pool never answers again. Names must still change, and the journal must still be trimmed,
+    /// also by the next daemon.
     pub fn lose_data_pool(&mut self) -> Result<(), String> {
         let mut names = 0..NAMES;
         let Some(name) = names.find(|name| self.model.value(Key::Name(ROOT, *name)) == 0) else {

@@ -3,7 +3,6 @@
 
 use crate::client::{Call, CallId, Client, Handle};
 use crate::clock::Clock;
-use crate::lasting::Host;
 use crate::model::{ChangeId, Model, Node, Stamp, Values};
 use crate::net::{Net, Process};
 use crate::osd::Osd;
@@ -23,6 +22,16 @@ use std::rc::Rc;
 use testkit::Agenda;
 use types::mdsmap::MdsMap;
 use types::{Epoch, Errno};
+
+/// The host of a daemon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Host {
+    Sound,
+    /// No process starts there any more.
+    Dead,
+    /// Its processes run, but reach this one no more, or nobody.
+    CutOff(Option<Process>),
+}
 
 /// How a run is made.
 #[derive(Clone, Debug, Default)]

@@ -4,10 +4,9 @@
 //! managed, to an image that has taken the name since.
 
 use super::open_disks::has_image;
-use crate::actions::tasks::Steps;
 use crate::other_services;
 use cloud_state::State;
-use cloud_state::compute::{DiskJob, Plug, Server, Step};
+use cloud_state::compute::{DiskJob, Plug, Server, Step, TaskState};
 use cloud_state::storage::Location;
 use host_state::Power;
 use levels::CloudLevel;
@@ -28,7 +27,7 @@ fn has_reusable_name(state: &State, server: &Server) -> bool {
 
 /// Puts the check before the step that boots the guest: in a plain start, and in any task of a server that
 /// has an image with a reusable name.
-pub fn insert(state: &State, server: &Server, steps: &mut Steps) {
+pub fn insert(state: &State, server: &Server, steps: &mut Vec<(TaskState, Step)>) {
     if state.level() < CloudLevel::V6 {
         return;
     }

@@ -1,7 +1,7 @@
 //! Keeps the volumes of a deleted server reserved while a silent host may still run its guest.
 //!
-//! A blocklist entry stops only the QEMU that runs now, and the host may start another. So each volume keeps its
-//! attachment until the host has removed the domain, or is fenced.
+//! A blocklist entry stops only the QEMU that runs now, and the host may start another. So each volume keeps
+//! its attachment until the host has removed the domain, or is fenced.
 
 use crate::guests::open_disks;
 use crate::other_services;

@@ -1,7 +1,8 @@
-//! A server's TPM and UEFI variables go with its snapshots, because the system on the root disk relies on them.
+//! A server's TPM and UEFI variables go with its snapshots, because the system on the root disk relies on
+//! them.
 //!
-//! A host's own files win over the cloud's copies. So a rollback has the host remove the domain, and these files
-//! with it, before it touches a disk.
+//! A host's own files win over the cloud's copies. So a rollback has the host remove the domain, and these
+//! files with it, before it touches a disk.
 
 use super::snapshot_disks::id_of;
 use cloud_state::State;

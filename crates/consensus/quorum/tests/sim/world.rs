@@ -4,8 +4,8 @@
 //! what was not synced (transactions become durable in order, a crash keeps a prefix); slow disks; stopped
 //! processes; clocks with other origins after each start and speeds up to 2 % apart; lost stores (one at a
 //! time: more is lost data, by anybody's rules); members added and removed.
-//! A store that rots is refused by its checksums, and so is a lost one. A store may also go back to an old copy,
-//! unless it alone decides for an entry: that, too, is lost data.
+//! A store that rots is refused by its checksums, and so is a lost one. A store may also go back to an old
+//! copy, unless it alone decides for an entry: that, too, is lost data.
 
 use crate::check::{Checks, State};
 use bytes::Bytes;

@@ -79,8 +79,8 @@ pub enum Write {
     GiveUpFounding,
     /// This member was removed for good: its store must not be started again.
     Retire,
-    /// Verify the store, and sum up the state as the writes before this one leave it. [`Input::Scrubbed`] with
-    /// this round follows.
+    /// Verify the store, and sum up the state as the writes before this one leave it. [`Input::Scrubbed`]
+    /// with this round follows.
     Scrub(u64),
     /// The store is damaged for this reason, and must not be started again.
     MarkDamaged(String),

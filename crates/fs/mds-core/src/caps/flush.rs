@@ -127,8 +127,8 @@ impl State {
         !snaps.iter().any(|snap| *snap > flush.snap_follows && snap <= newer)
     }
 
-    /// True when the client has given up `Ax` without an overtaking flush of it. So it had flushed its mode and
-    /// owner before the snapshot, and another client may have changed them since.
+    /// True when the client has given up `Ax` without an overtaking flush of it. So it had flushed its mode
+    /// and owner before the snapshot, and another client may have changed them since.
     fn has_outdated_mode(&self, client: ClientId, flush: &MClientCaps) -> bool {
         let is_held = self.caps.get(flush.ino, client).is_some_and(|cap| cap.held.contains(Caps::AUTH_EXCL));
         !is_held && !self.overtaking(client, flush).any(|(_, bits)| bits.contains(Caps::AUTH_EXCL))

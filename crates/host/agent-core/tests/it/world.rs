@@ -589,8 +589,8 @@ impl World {
         }
     }
 
-    /// True for a disk that was fenced, and then deleted with its server. A silent host may still start a guest
-    /// with it. The fake hypervisor opens it, but no QEMU opens an image in the trash.
+    /// True for a disk that was fenced, and then deleted with its server. A silent host may still start a
+    /// guest with it. The fake hypervisor opens it, but no QEMU opens an image in the trash.
     fn is_deleted_with_server(&self, disk: &str) -> bool {
         let exists = match disk.strip_prefix("vms/") {
             Some(name) => self.disks.contains_key(name),

@@ -3,6 +3,7 @@
 pub(crate) mod commands;
 mod health;
 pub(crate) mod injection;
+pub(crate) mod last_scrub;
 pub(crate) mod level;
 pub(crate) mod probes;
 pub(crate) mod scrub;

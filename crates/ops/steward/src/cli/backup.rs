@@ -81,8 +81,8 @@ enum Command {
     /// Make backups now, from this machine; they stay until they are forgotten
     Create {
         /// cloud, storage, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
-        /// fs:NAME:/PATH or bucket:NAME. Names work in place of ids. except:pool:POOL and except:rbd:POOL/IMAGE
-        /// take RBD images out of cloud or storage
+        /// fs:NAME:/PATH or bucket:NAME. Names work in place of ids. except:pool:POOL and
+        /// except:rbd:POOL/IMAGE take RBD images out of cloud or storage
         #[arg(required = true)]
         select: Vec<Selector>,
         #[command(flatten)]
@@ -113,7 +113,8 @@ enum Command {
     },
     /// Restore each disk, bucket, file system and setting that this cluster lacks of a saved cloud or storage
     RestoreAll {
-        /// The backup of the records, or a cluster's FSID [default: the newest of a whole cloud, or else of `storage`]
+        /// The backup of the records, or a cluster's FSID [default: the newest of a whole cloud, or else of
+        /// `storage`]
         backup: Option<String>,
         /// Only list what would be restored
         #[arg(long)]

@@ -82,8 +82,8 @@ impl fmt::Display for CloudBackup {
 }
 
 impl CloudBackup {
-    /// The backup whose id begins with `digits`, or else the newest. `digits` may be a cluster's FSID. It needs
-    /// no cluster.
+    /// The backup whose id begins with `digits`, or else the newest. `digits` may be a cluster's FSID. It
+    /// needs no cluster.
     pub fn open<'a>(
         url: &'a str,
         access: &'a AccessArgs,

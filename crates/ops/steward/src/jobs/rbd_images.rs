@@ -79,8 +79,8 @@ impl AllImages {
         self.unlisted.insert(pool);
     }
 
-    /// Drops the images that the selector `cloud` covers. An image that only has a name like the cloud's stays,
-    /// such as that of an unmanaged volume.
+    /// Drops the images that the selector `cloud` covers. An image that only has a name like the cloud's
+    /// stays, such as that of an unmanaged volume.
     pub fn remove_those_of(&mut self, inventory: &Inventory) {
         let resources = || inventory.servers.iter().chain(&inventory.volumes).chain(&inventory.images);
         for disk in resources().flat_map(|resource| &resource.disks) {

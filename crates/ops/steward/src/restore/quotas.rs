@@ -6,8 +6,8 @@ use cloud_api::compute::flavors::Flavor;
 use cloud_client::{Api, QuotaService, ServerNeeds, Shortfall};
 use std::collections::BTreeMap;
 
-/// Refuses new volumes, and a server of this flavor, for which the session's project has no room. `volume_gib`
-/// has the volumes' sizes by the names of their types.
+/// Refuses new volumes, and a server of this flavor, for which the session's project has no room.
+/// `volume_gib` has the volumes' sizes by the names of their types.
 pub async fn check(
     user: &Api,
     flavor: Option<&Flavor>,

@@ -1,7 +1,7 @@
 //! Which records a restore of everything begins with.
 //!
-//! A store may have backups of several clusters, and the newest need not be the right one: it may be a trial's,
-//! with stale disks. So only the operator chooses between clusters.
+//! A store may have backups of several clusters, and the newest need not be the right one: it may be a
+//! trial's, with stale disks. So only the operator chooses between clusters.
 
 use crate::jobs::backups::{is_whole, is_whole_cloud};
 use anyhow::{Context, bail, ensure};

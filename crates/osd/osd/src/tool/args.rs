@@ -40,7 +40,8 @@ pub struct Args {
     /// Find objects in this namespace only
     #[arg(long)]
     pub(super) namespace: Option<String>,
-    /// Remove a PG without an export, or a head that has clones; overwrite an export or an OSDMap; cut a journal; give up other copies
+    /// Remove a PG without an export, or a head that has clones; overwrite an export or an OSDMap; cut a
+    /// journal; give up other copies
     #[arg(long)]
     pub(super) force: bool,
     /// Export what can be read; the other objects are unfound after an import

@@ -1,4 +1,5 @@
-//! Things that pass for others: the disk of another cluster or OSD, an OSD's clone, and a monitor's old store.
+//! Things that pass for others: the disk of another cluster or OSD, an OSD's clone, and a monitor's old
+//! store.
 
 use super::Presence;
 use crate::clock::{MS, SEC};

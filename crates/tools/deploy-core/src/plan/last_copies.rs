@@ -1,7 +1,7 @@
 //! The guards of `disk zap`, `purgedata` and `forgetkeys`.
 //!
-//! Scripts call these commands without a question. So without `--yes-i-really-mean-it` they delete nothing that
-//! a cluster in service has only once, and wipe no content that is not this cluster's.
+//! Scripts call these commands without a question. So without `--yes-i-really-mean-it` they delete nothing
+//! that a cluster in service has only once, and wipe no content that is not this cluster's.
 
 use super::planner::{Planner, Stage};
 use crate::facts::{Cluster, Host, Package};

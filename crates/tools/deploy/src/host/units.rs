@@ -141,7 +141,8 @@ pub fn await_serving(daemon: &Daemon) -> anyhow::Result<()> {
 }
 
 fn launch(daemon: &Daemon) -> anyhow::Result<()> {
-    // This resets the pause between restarts. It fails for a unit that was never loaded, which has no such state.
+    // This resets the pause between restarts. It fails for a unit that was never loaded, which has no such
+    // state.
     let _ = read_output(&["systemctl", "reset-failed", &unit(daemon)]);
     run(&["systemctl", "restart", &unit(daemon)]).map(drop).map_err(|e| explained(daemon, e))
 }
