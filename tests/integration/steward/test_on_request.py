@@ -171,7 +171,7 @@ def test_the_page_gives_an_iso_a_disk_and_says_what_is_wrong(admin, ann, name):
     assert "255 characters" in refusal(f"servers/{server}/notes", {"notes": "x" * 256})
     assert page.ask(f"/dashboard/servers/{server}/notes", {"tags": "a, b c,a", "notes": "one\r\ntwo"})[0] == 303
     assert [ann.find("server", server)[field] for field in ("tags", "description")] == [["a", "b c"], "one\ntwo"]
-    assert "since is lost" in refusal(f"servers/revert?id={server}", None)
+    assert "an operator can recover" in refusal(f"servers/revert?id={server}", None)
 
     assert page.ask(f"/dashboard/servers/{server}/clone", {"name": "twin", "tpm": "new"})[0] == 303
     assert "this name already" in refusal(f"servers/{server}/clone", {"name": "twin", "tpm": "new"})
