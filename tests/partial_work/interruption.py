@@ -99,8 +99,8 @@ def cut_at(work: Work, point: Point) -> None:
         return re.findall(r"^(\d+) +--- stopped by SIGSTOP", TRACE.read_text() if TRACE.exists() else "", re.MULTILINE)
 
     def resume() -> bool:
-        """Each thread that reaches the point stops the command again."""
-        for thread in stopped_threads()[:1]:
+        """Each thread that reaches the point stops the command again. Those that stopped earlier may have ended."""
+        for thread in set(stopped_threads()):
             with suppress(ProcessLookupError):
                 os.kill(int(thread), signal.SIGCONT)
         return tracer.poll() is not None
