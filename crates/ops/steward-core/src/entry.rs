@@ -24,7 +24,7 @@ pub trait Entry: Serialize + DeserializeOwned {
         None
     }
 
-    /// The same for release 0.6, and level 6.
+    /// A field in use that release 0.6 cannot read, and that so needs level 6.
     fn field_of_level_6(&self) -> Option<&'static str> {
         None
     }

@@ -370,7 +370,7 @@ impl<'a> Saver<'a> {
 
 /// The name of the records of a run that has saved the whole cloud.
 const WHOLE_CLOUD: &str = "whole cloud";
-/// The same for all buckets, file systems and RBD images, which needs no cloud.
+/// The name of the records of a run that has saved all buckets, file systems and RBD images.
 const WHOLE_STORAGE: &str = "whole storage";
 
 fn records_name(selectors: &[Selector]) -> &'static str {

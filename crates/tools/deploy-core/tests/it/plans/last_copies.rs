@@ -46,7 +46,7 @@ fn a_part_of_a_mapped_osd_is_checked_before_anything_is_wiped() {
     assert_eq!(zap(&meant(with_stray("b"))), WIPES);
 }
 
-/// The same disk, if the host has never had that OSD.
+/// A world with a stray disk of an OSD that its host has never had.
 fn with_unknown(uuid: &str) -> World {
     let mut world = with_stray(uuid);
     let content =
