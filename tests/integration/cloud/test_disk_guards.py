@@ -295,6 +295,35 @@ def test_what_a_volume_loses_to_an_overwrite_waits_in_the_trash(site: SharedPool
     wait_for("whether the trash has any of its images", disk.is_trashed, False)
 
 
+def test_the_trash_bounds_the_former_states(site: SharedPools) -> None:
+    def revert_after(volume: str, disk: Disk, words: str) -> None:
+        snapshot = site.volumes.copy("snapshot", volume)
+        for word in words:
+            disk.write(word)
+            site.act(volume, "revert", snapshot_id=snapshot)
+            site.cloud.until("volume", volume, "available")
+
+    volume, disk = site.new_volume("saved")
+    revert_after(volume, disk, "abcde")
+    site.await_sweep()
+    wait_for("the number of former states", lambda: len(deferred(disk.pool, disk.name)), 3)
+    assert disk.former_words() == ["a", "d", "e"]
+
+    deleted_volume, deleted = site.new_volume("saved")
+    revert_after(deleted_volume, deleted, "a")
+    site.delete(deleted_volume)
+
+    site.cluster.ceph("osd set-nearfull-ratio 0.0001")
+    try:
+        wait_until("the pools to be near full", lambda: "POOL_NEARFULL" in site.cluster.health_checks())
+        site.await_sweep()
+        wait_for("whether the trash has the deleted disk", deleted.is_trashed, False)
+    finally:
+        site.cluster.ceph("osd set-nearfull-ratio 0.85")
+        wait_until("the pools to have room", lambda: "POOL_NEARFULL" not in site.cluster.health_checks())
+    assert disk.former_words() == ["a", "d", "e"]
+
+
 def test_a_managed_image_keeps_its_name_and_the_tag_of_another_cloud(site: SharedPools) -> None:
     disk = Disk(site).create("mirrored")
     with disk.open() as image:

@@ -4,16 +4,13 @@
 //! its undo snapshot goes there, so nothing is copied. RBD keeps that snapshot, without its name, until the
 //! sweep removes the clone.
 
+use super::retention::KEPT;
 use super::volumes::NewImage;
 use super::{At, Fail, Stop, discard, forced, move_to_trash, open_at, unfinished_name, with};
-use backup::replace::FORMER_KEPT_DAYS;
 use rados_core::{Host, Pool};
 use rbd_core::{Image, directory};
-use std::time::Duration;
 use types::rbd::feature;
 use types::{Errno, SnapId};
-
-pub const KEPT: Duration = Duration::from_hours(FORMER_KEPT_DAYS * 24);
 
 /// True if an earlier attempt has put a clone of this snapshot into the trash.
 async fn is_kept<R: Host>(disk: &Image<R>, snapshot: SnapId) -> Result<bool, Errno> {

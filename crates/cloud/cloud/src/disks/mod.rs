@@ -24,6 +24,7 @@ pub mod manage;
 mod mkfs;
 pub mod moves;
 pub mod overwrite;
+mod retention;
 pub mod revert;
 pub mod rights;
 pub mod server_snapshots;

@@ -6,6 +6,7 @@
 //! volume waits for a week ([`former`]).
 
 use super::holders::{self, Action};
+use super::retention::KEPT;
 use super::volumes::change;
 use super::{At, CLONE_SNAP, DELETED, Fail, discard, forced, former, id, lookup, remove_snap, staging_name};
 use backup::StagingImage;
@@ -97,7 +98,7 @@ pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
     let new_image = staging_name(name);
     if let Some(staging_id) = id(pool, &new_image).await.at(name)? {
         match directory::id_of(pool, name).await {
-            Ok(opened) if opened == staging_id => return swap(pool, name, &staging_id, former::KEPT).await,
+            Ok(opened) if opened == staging_id => return swap(pool, name, &staging_id, KEPT).await,
             Ok(_) => {
                 let aborted = abort_copy(&forced(pool), name, &staging_id).await;
                 with_warning(pool, name, &staging_id, aborted).await?;
@@ -233,6 +234,6 @@ pub async fn refill(
     if former.is_overwritten {
         return copy_in(pool, name, &staging_id).await;
     }
-    swap(pool, name, &staging_id, former::KEPT).await?;
+    swap(pool, name, &staging_id, KEPT).await?;
     change(pool, name, remove_clone_snaps).await
 }

@@ -2,6 +2,7 @@
 
 use super::holders::{self, Action};
 use super::overwrite::rebuild;
+use super::retention::KEPT;
 use super::volumes::{NewImage, change, snap_name};
 use super::{
     At, Fail, Stop, build, discard_after, ensure_snap, forced, former, mkfs, open, remove, remove_snap,
@@ -42,7 +43,7 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
         }
         DiskJob::Retire { name } => {
             holders::check_deletion(&vms, &name, Action::DeleteDisk).await?;
-            discard_after(&vms, &name, former::KEPT).await?;
+            discard_after(&vms, &name, KEPT).await?;
             remove(&vms, &name).await
         }
         // A rebuild that has failed may have left no disk.

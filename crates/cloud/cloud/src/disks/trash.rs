@@ -4,7 +4,7 @@
 //! Only the cloud's own entries are touched. Their names end with [`DELETED`].
 
 use super::foreign_snapshots::is_foreign;
-use super::{At, CLONE_SNAP, DELETED, Fail, open_pool, remove_snap, with};
+use super::{At, CLONE_SNAP, DELETED, Fail, open_pool, remove_snap, retention, with};
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory, names};
 use std::collections::BTreeSet;
@@ -15,11 +15,27 @@ use types::{Errno, PoolId};
 /// The images of one cluster's trash that had clones or foreign snapshots when they were last looked at. A
 /// sweep passes them over, until it removes one of their clones. Clones of this value show the same.
 #[derive(Clone, Default)]
-pub struct Parents(Arc<Mutex<BTreeSet<(PoolId, String)>>>);
+pub struct Parents {
+    skipped: Arc<Mutex<BTreeSet<(PoolId, String)>>>,
+    /// Those whose foreign snapshots the log has named.
+    logged: Arc<Mutex<BTreeSet<(PoolId, String)>>>,
+}
 
 impl Parents {
     fn all(&self) -> MutexGuard<'_, BTreeSet<(PoolId, String)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.skipped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Warns once that a foreign snapshot keeps an image, since nothing else will ever free its room.
+    fn log_foreign<R: Host>(&self, image: &Image<R>, name: &str, snapshot: &str) {
+        let id = image.id();
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.insert((image.pool().id, id.to_owned())) {
+            tracing::warn!(
+                "the deleted disk {name} stays in the trash as {id}, until you remove its snapshot \
+                 {snapshot} and any others that are not the cloud's"
+            );
+        }
     }
 
     pub fn count(&self) -> usize {
@@ -47,17 +63,23 @@ pub async fn sweep<R: Host>(rados: R, pool: &str, parents: &Parents) -> Result<(
             Err(Errno::EPERM | Errno::EACCES) => return Ok(()),
             entries => entries.at("the trash")?,
         };
+        let surplus = retention::surplus(&pool, &entries).await?;
 
         for (id, entry) in entries {
             let Some(name) = entry.name.strip_suffix(DELETED) else { continue };
             // A disk's former content is kept for some time, and Cinder may have deferred a deletion, too.
-            if entry.deferment_end_time > entry.deletion_time.max(pool.rados.now()) {
+            let is_deferred = entry.deferment_end_time > entry.deletion_time.max(pool.rados.now());
+            if is_deferred && !surplus.contains(&id) {
                 continue;
             }
             if parents.all().contains(&(pool.id, id.clone())) {
                 continue;
             }
             match purge(&pool, &id, name, parents).await {
+                Ok(true) if is_deferred => {
+                    tracing::info!("a former state of {name} is purged early, to bound the trash");
+                    is_less = true;
+                }
                 Ok(is_gone) => is_less |= is_gone,
                 Err(fail) => result = Err(fail),
             }
@@ -96,7 +118,7 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str, parents: &Parents)
         Ok(image) => {
             let source = image.parent().filter(|p| p.header().user_snap(&origin).is_ok());
             let parent = image.parent().map(|parent| (parent.pool().id, parent.id().to_owned()));
-            if !with(image, async |image: &Image<R>| strip(image, name).await).await? {
+            if !with(image, async |image: &Image<R>| strip(image, name, parents).await).await? {
                 parents.all().insert((pool.id, id.to_owned()));
                 return Ok(false);
             }
@@ -128,12 +150,17 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str, parents: &Parents)
 }
 
 /// Removes the cloud's snapshots that have no clones; true when none is in the way of the image's removal.
-async fn strip<R: Host>(image: &Image<R>, name: &str) -> Result<bool, Fail> {
+async fn strip<R: Host>(image: &Image<R>, name: &str, parents: &Parents) -> Result<bool, Fail> {
     let mut is_bare = true;
     for snap in image.snaps().await.at(name)? {
         let info = &snap.info;
         let has_clones = info.child_count > 0 || !image.old_clones(info.id).await.at(name)?.is_empty();
-        if has_clones || is_foreign(image, name, info).await.at(name)? {
+        if has_clones {
+            is_bare = false;
+            continue;
+        }
+        if is_foreign(image, name, info).await.at(name)? {
+            parents.log_foreign(image, name, &info.name);
             is_bare = false;
             continue;
         }
