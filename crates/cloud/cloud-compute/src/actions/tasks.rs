@@ -12,7 +12,7 @@ use crate::guests::{boot_check, guest, start_order, unchecked};
 use crate::hosts::{agents, reserved_volumes};
 use crate::migration::migrations;
 use crate::servers::{formats, history};
-use crate::snapshots::{frozen_images, snapshot_disks};
+use crate::snapshots::{frozen_images, guest_state, snapshot_disks};
 use crate::{hardware, other_services};
 use cloud_state::compute::{
     ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Plug, Server, ServerFault,
@@ -23,7 +23,7 @@ use cloud_state::holders::{self, Action};
 use cloud_state::image::Image;
 use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
 use cloud_state::vault::mac;
-use cloud_state::volume::Volume;
+use cloud_state::volume::{Origin, Volume};
 use cloud_state::{Owned, State, Timestamp, uuid_of};
 use host_state::Power;
 use host_state::metadata::ConfigDrive;
@@ -252,6 +252,18 @@ fn pass(server: &mut Server, now: Timestamp) {
     }
 }
 
+/// The image that a rebuild is about to write to the root disk.
+fn image_of_rebuild(server: &Server) -> Option<&str> {
+    for (_, step) in &server.task.as_ref()?.steps {
+        if let Step::Reimage(reimage) = step
+            && let Origin::Image(image) | Origin::Packed { image, .. } = &reimage.origin
+        {
+            return Some(image);
+        }
+    }
+    server.image.as_deref()
+}
+
 /// The present step of a server has ended well.
 pub fn advance(state: &mut State, mut s: Server, now: Timestamp) {
     // The old system's boot entries and keys go with the domain that a rebuild has removed. Until then its
@@ -259,6 +271,9 @@ pub fn advance(state: &mut State, mut s: Server, now: Timestamp) {
     let step = s.task.as_ref().and_then(|task| task.steps.first());
     if matches!(step, Some((TaskState::Rebuilding, Step::Host(Power::Gone)))) {
         state.compute.uefi_variables.remove(&s.id);
+        if let Some(image) = image_of_rebuild(&s) {
+            guest_state::inherit_from_image(state, &s, image);
+        }
     }
 
     pass(&mut s, now);

@@ -184,16 +184,18 @@ pub fn rebuild(
         steps.insert(1, (task_state, Step::Disks(DiskJob::Remove(vec![iso]))));
     }
 
-    // The old system's boot entries and keys go with the domain.
-    if has_uefi(&s.hardware.profile.machine) {
+    let had_uefi = has_uefi(&s.hardware.profile.machine);
+    take_image(s, &image)?;
+    resolve(state, s)?;
+
+    // The old system's boot entries and keys go with the domain, and the image's take their place.
+    if had_uefi || has_uefi(&s.hardware.profile.machine) {
         steps.insert(1, (task_state, Step::Host(Power::Gone)));
         if !steps.iter().any(|(_, step)| matches!(step, Step::Restart { .. })) {
             steps.push((task_state, Step::Host(Power::Off)));
         }
     }
 
-    take_image(s, &image)?;
-    resolve(state, s)?;
     drives::assign_targets(state, s, true)
 }
 

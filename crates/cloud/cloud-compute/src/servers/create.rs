@@ -16,6 +16,7 @@ use crate::other_services::{self, ImageInfo, VolumeRequest, VolumeSource};
 use crate::policy as rule;
 use crate::rebalance::eligibility;
 use crate::resources::{flavors, quotas};
+use crate::snapshots::guest_state;
 use cloud_api::Accepted;
 use cloud_api::compute::create::{
     CreateServer, CreateServerResponse, CreatedServer, Networks, NewServer, SchedulerHints,
@@ -42,6 +43,8 @@ struct Plan {
     name: String,
     size: Size,
     image: Option<(String, ImageInfo)>,
+    /// The image that the root disk is made of, also if that disk is a volume.
+    root_image: Option<String>,
     disks: Vec<Mapping>,
     hardware: Choices,
     networks: Networks,
@@ -244,6 +247,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     check_no_files(&request.personality)?;
     let size = size_of(ctx, state, &request.flavor)?;
 
+    let root_image = image_volumes::root_image(&request);
     if let Some(image) = image_volumes::add(ctx, state, &mut request)? {
         check_image(&size, &image, false)?;
     }
@@ -330,6 +334,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
         name: request.name.trim().to_owned(),
         size,
         image,
+        root_image,
         disks,
         hardware,
         networks: request.networks,
@@ -527,6 +532,9 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
 
     let mut steps = disks(ctx, state, plan, &mut server)?;
     crate::hardware::create(ctx, state, &mut server, &plan.disks, &plan.hardware, &mut steps)?;
+    if let Some(image) = &plan.root_image {
+        guest_state::inherit_from_image(state, &server, image);
+    }
     other_services::bind(state, now, &server);
 
     // The host learns of the server only with this last step, when all its disks exist.

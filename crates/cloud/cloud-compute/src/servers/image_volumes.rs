@@ -42,6 +42,15 @@ fn check_root_size(state: &State, root: &BlockDevice, min_disk_gib: u64) -> Resu
     }
 }
 
+/// The image that a request makes its root disk of, if it makes that of an image.
+pub fn root_image(request: &NewServer) -> Option<String> {
+    match request.block_devices.iter().find(|device| device.boot_index == Some(0)) {
+        Some(root) if root.source_type == Some(SourceType::Image) => root.uuid.clone(),
+        Some(_) => None,
+        None => request.image.clone(),
+    }
+}
+
 /// Adds to a request the volumes that its image lists. The request's own disks keep their boot indexes.
 /// Gives what the image needs, if one of them takes its place as the root disk.
 pub fn add(ctx: &Ctx<'_>, state: &State, request: &mut NewServer) -> Result<Option<ImageInfo>, Fault> {

@@ -3,7 +3,7 @@
 //! A root disk of its own is copied. A server that starts from a volume gets a snapshot of each volume, and
 //! an empty image that lists them. `image_volumes` makes volumes of that list again.
 
-use super::frozen_image_steps;
+use super::{frozen_image_steps, guest_state};
 use crate::actions::action_steps::{begin, check, root};
 use crate::guests::guest;
 use crate::{common, hardware, other_services};
@@ -89,7 +89,10 @@ fn begin_image(
     image.properties.insert("image_type".to_owned(), image_type.to_owned());
     image.properties.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
     image.properties.extend(metadata);
-    other_services::new_image(ctx, state, writer, name, image)
+
+    let id = other_services::new_image(ctx, state, writer, name, image)?;
+    guest_state::save_for_image(state, s, &id);
+    Ok(id)
 }
 
 fn respond(ctx: &Ctx<'_>, image: String) -> Response {

@@ -385,6 +385,47 @@ fn a_rollback_restores_the_tpm_and_the_uefi_variables_of_its_snapshot() {
 }
 
 #[test]
+fn an_image_of_a_server_has_its_uefi_variables_but_not_its_tpm() {
+    let variables = |scene: &Scene, server: &str| {
+        let row = scene.state().compute.uefi_variables.get(&scene.names[server]);
+        row.map(|row| row.variables.0.clone())
+    };
+    let blank =
+        json!({"source_type": "blank", "destination_type": "volume", "boot_index": 0, "volume_size": 1});
+
+    for mut fields in [json!({"imageRef": "$images"}), json!({"block_device_mapping_v2": [blank]})] {
+        let mut scene = Scene::default();
+        let has_local_root = fields["imageRef"].is_string();
+        fields["loligo:hardware"] = json!({"hw_firmware_type": "uefi", "hw_tpm_version": "2.0"});
+        scene.play("member", &format!("{} => office", creation(fields)), "$");
+        settle(&mut scene);
+        report_guest_state(&mut scene, "saved");
+
+        ok(&mut scene, &format!(r#"POST {SERVERS}/$office/action {{"createImage":{{"name":"copy"}}}}"#));
+        settle(&mut scene);
+        let image = ok(&mut scene, "GET /image/v2/images?name=copy")["images"][0]["id"].take();
+        report_guest_state(&mut scene, "newer");
+
+        scene.play("member", &format!("{} => twin", creation(json!({"imageRef": image}))), "$");
+        settle(&mut scene);
+        assert_eq!(variables(&scene, "$twin").as_deref(), Some("saved"));
+        assert!(scene.state().compute.tpms.get(&scene.names["$twin"]).is_none());
+
+        if has_local_root {
+            ok(
+                &mut scene,
+                &format!("POST {SERVERS}/$office/action {}", json!({"rebuild": {"imageRef": image}})),
+            );
+            settle(&mut scene);
+            assert_eq!(guest_state(&scene), ["newer", "saved"]);
+        }
+
+        ok(&mut scene, &format!("DELETE /image/v2/images/{}", image.as_str().unwrap()));
+        assert!(scene.state().compute.snapshot_guest_states.is_empty());
+    }
+}
+
+#[test]
 fn a_clone_that_is_refused_leaves_nothing() {
     let mut scene = Scene::default();
     let counts = |scene: &Scene| {

@@ -1,4 +1,4 @@
-//! [`SnapshotGuestState`]: the part of a server's snapshot that is on no disk.
+//! [`SnapshotGuestState`]: the part of a server's snapshot or image that is on no disk.
 
 use crate::table::Row;
 use host_state::hardware::Firmware;
@@ -6,10 +6,10 @@ use host_state::source::Credential;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-/// A server's TPM and UEFI variables, as they were when a snapshot of the server was taken.
+/// A server's TPM and UEFI variables, as they were when a snapshot or an image of the server was taken.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotGuestState {
-    /// The id of the server's snapshot.
+    /// The id of the server's snapshot, or `image/` and the id of the image.
     pub snapshot: String,
     /// As [`TpmState::state`](super::TpmState::state).
     pub tpm_state: Option<Credential>,
