@@ -5,7 +5,7 @@
 //! Unlike the image's RBD id, the tag outlasts a restore, a migration and a failover.
 
 use cloud_api::import::Kind;
-use cloud_state::compute::Imported;
+use cloud_state::compute::{Imported, Server, ServersBy};
 use cloud_state::storage::Location;
 use cloud_state::volume::{
     Discard, SnapshotsBy, Status, Tables, Volume, VolumeJob, VolumesBy, is_reusable_name,
@@ -31,9 +31,18 @@ pub(crate) fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJ
 }
 
 /// Such a job has succeeded.
-pub(crate) fn finished(all: &mut Tables, volume: &str) {
-    if let Some(v) = all.volumes.get(volume).map(Owned::for_cloud) {
-        all.save(Volume { is_tagged: true, ..v });
+pub(crate) fn finished(state: &mut State, volume: &str) {
+    if let Some(v) = state.volume.volumes.get(volume).map(Owned::for_cloud) {
+        state.volume.save(Volume { is_tagged: true, ..v });
+        touch_hosts(state, volume);
+    }
+}
+
+/// Gives the hosts of a volume's servers a new desired state, because it names the image and its tag.
+pub(crate) fn touch_hosts(state: &mut State, volume: &str) {
+    let servers = state.compute.servers.by(ServersBy::Volume(volume));
+    for host in servers.flat_map(Server::hosts).cloned().collect::<Vec<_>>() {
+        state.compute.touch(&host);
     }
 }
 

@@ -5,6 +5,7 @@
 //! that changes, the attempt's image is discarded, and another attempt begins. From the pivot on, the storage
 //! must first confirm that the guest has not gone on with that image.
 
+use crate::identity::touch_hosts;
 use crate::{identity, sharing, swap_end};
 use cloud_state::compute::{Server, ServersBy};
 use cloud_state::jobs::{self, Job, JobOutcome};
@@ -186,14 +187,6 @@ fn break_off(state: &mut State, now: Timestamp, m: Move, failure: Option<String>
 
 fn is_broken_off(m: &Move) -> bool {
     matches!(m.mark, Some(MarkState::Refusing(_)))
-}
-
-/// A host's desired state follows the generation of its record.
-fn touch_hosts(state: &mut State, volume: &str) {
-    let servers = state.compute.servers.by(ServersBy::Volume(volume));
-    for host in servers.flat_map(Server::hosts).cloned().collect::<Vec<_>>() {
-        state.compute.touch(&host);
-    }
 }
 
 fn end(state: &mut State, now: Timestamp, mut v: Volume, why: Option<String>) {

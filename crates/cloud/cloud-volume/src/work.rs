@@ -235,7 +235,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
             }
         }
         "export" => exports::finished(all, id, spec, outcome),
-        "tag" if *outcome == JobOutcome::Done => identity::finished(all, id),
+        "tag" if *outcome == JobOutcome::Done => identity::finished(state, id),
         _ => {}
     }
 }

@@ -127,7 +127,7 @@ async fn close(networks: &mut HostNetworks, closing: Closing) -> anyhow::Result<
 pub async fn listen(
     mut poll: Poll,
     mut networks: HostNetworks,
-    mut addresses: CephAddresses,
+    addresses: Rc<CephAddresses>,
     isolation: Isolation,
     to: mpsc::Sender<DesiredHostState>,
     pending: watch::Sender<PendingReport>,

@@ -38,6 +38,11 @@ impl Folder {
         self.0.join("guests.json")
     }
 
+    /// The start orders of the guests.
+    pub fn start_orders(&self) -> PathBuf {
+        self.0.join(host_state::shutdown_order::FILE)
+    }
+
     /// The PCI functions that the agent has taken from the host's drivers, one in each line.
     pub fn pci_functions(&self) -> PathBuf {
         self.0.join("pci-functions")

@@ -4,6 +4,7 @@ use crate::folder::Folder;
 use crate::hypervisor::timeouts;
 use crate::key;
 use anyhow::{Context, bail};
+use host_state::shutdown_order::{self, OrderedGuest};
 use hostnet::Kernel;
 use libvirt::Libvirt;
 use libvirt::core::{Fault, Hypervisor, Report, Stop, VirtCommand};
@@ -34,6 +35,12 @@ async fn all(libvirt: &mut Libvirt, commands: impl IntoIterator<Item = VirtComma
     Ok(())
 }
 
+/// An agent that has never had a desired state has left no file.
+fn ordered_guests(folder: &Folder) -> Vec<OrderedGuest> {
+    let text = std::fs::read(folder.start_orders()).unwrap_or_default();
+    serde_json::from_slice(&text).unwrap_or_default()
+}
+
 /// Shuts the guests down, and removes all that the agent made on the host. The arguments are the agent's
 /// `--dir`, `--connect` and `--tag`. The disks stay, so the next agent brings the servers back.
 ///
@@ -47,6 +54,13 @@ pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
     remove_if_exists(&folder.run_records()).context("cannot remove the guests' records")?;
 
     let mut libvirt = Libvirt::start(connect.parse()?, timeouts());
+    for stage in shutdown_order::early_stages(&ordered_guests(&folder), SHUTDOWN) {
+        // A stop cuts the power when its time is over, so the stage's shorter timeout does not apply.
+        let guests = stage.guests.iter().filter_map(|id| id.parse().ok());
+        let stops = guests.map(|id| VirtCommand::Stop(id, Stop::Guest(SHUTDOWN)));
+        all(&mut libvirt, stops).await.context("cannot stop the servers")?;
+    }
+
     let stops = servers.iter().map(|id| VirtCommand::Stop(*id, Stop::Guest(SHUTDOWN)));
     all(&mut libvirt, stops).await.context("cannot stop the servers")?;
 

@@ -1,6 +1,6 @@
 //! [`PivotMarks`]: stores that a disk has switched to its copy, so that its guest needs no cloud.
 
-use crate::{key, record};
+use crate::guest_login;
 use agent_core::PivotMark;
 use anyhow::Context;
 use host_state::disk_copy::{PIVOTED, REFUSED, mark_xattr};
@@ -32,7 +32,6 @@ async fn store(ceph_conf: &Path, own_monitors: &[(String, u16)], mark: &PivotMar
     store_beside(ceph_conf, own_monitors, &mark.from, mark.source.as_ref(), &xattr).await
 }
 
-/// It logs in as the guest does for that image. The host's own key may not reach its pool.
 async fn store_beside(
     ceph_conf: &Path,
     own_monitors: &[(String, u16)],
@@ -40,22 +39,10 @@ async fn store_beside(
     source: Option<&DiskSource>,
     xattr: &[u8],
 ) -> anyhow::Result<()> {
-    let (conf, monitors) = match source {
-        None => (key::conf(ceph_conf)?, own_monitors),
-        Some(DiskSource::Rbd(rbd)) => {
-            let conf = rados::Conf::new(&format!("client.{}", rbd.user), "ceph")?;
-            if rbd.cluster.is_none() {
-                conf.read_file(Some(&ceph_conf.display().to_string()))?;
-            }
-            conf.set("key", &rbd.key.0)?;
-            (conf, rbd.cluster.as_ref().map_or(own_monitors, |cluster| &cluster.monitors))
-        }
-        Some(DiskSource::Iscsi(_)) => anyhow::bail!("the disk is attached by iSCSI"),
-    };
-    let client = record::connect(conf, monitors).await??;
+    let client = guest_login::connect(ceph_conf, own_monitors, source).await?;
+    let (pool, image) = guest_login::open_pool(client, image).await?;
 
-    let (pool, image) = image.split_once('/').context("the image has no pool")?;
-    let pool = Pool { flags: OsdFlags::FULL_TRY, ..Pool::open(client, pool).await? };
+    let pool = Pool { flags: OsdFlags::FULL_TRY, ..pool };
     let write = Op::write().assert_exists().cmp_xattr(xattr, Cmp::Ne, REFUSED).set_xattr(xattr, PIVOTED);
     pool.operate(format!("rbd_id.{image}"), write).await?;
     Ok(())

@@ -58,7 +58,8 @@ pub struct RecordKeeper {
     reports_fence: Cell<bool>,
 }
 
-fn address_of(client: &Local) -> Option<IpAddr> {
+/// A client's address as the monitors see it.
+pub fn address_of(client: &Local) -> Option<IpAddr> {
     client.addrs().0.iter().find_map(|addr| Some(addr.sock?.ip())).filter(|ip| !ip.is_unspecified())
 }
 

@@ -8,6 +8,7 @@ use crate::cloud_sync::{self, PendingReport};
 use crate::console_proxy::{ConsoleProxy, Located};
 use crate::console_tls::ConsoleTls;
 use crate::cpus::CpuWatch;
+use crate::disk_checks::{DiskChecks, Verdict};
 use crate::flags::{Flags, VirtType};
 use crate::folder::Folder;
 use crate::hypervisor::{self, HypervisorDriver};
@@ -21,6 +22,7 @@ use crate::poll::Poll;
 use crate::record::RecordKeeper;
 use crate::run_records::{self, RunRecords};
 use crate::saved_memory::SavedMemory;
+use crate::state_file::StateFile;
 use crate::tpm::Tpms;
 use crate::trust::Trust;
 use crate::uefi::UefiStores;
@@ -30,6 +32,7 @@ use anyhow::Context;
 use host_state::DesiredHostState;
 use host_state::cpu::Processor;
 use host_state::identity::IdentityStage;
+use host_state::shutdown_order::OrderedGuest;
 use hostnet::Watch;
 use libvirt::Address;
 use libvirt::core::{Fault, MigrationStep, Outcome, Report, Secret, Ticket, VirtCommand};
@@ -57,6 +60,9 @@ struct Shell {
     began: Instant,
     agent: Agent,
     run_records: RunRecords,
+    /// For a shutdown of the site, which needs neither the cloud nor the agent.
+    start_orders: StateFile,
+    disk_checks: DiskChecks,
     hypervisor: HypervisorDriver,
     folder: Folder,
     storage: Storage,
@@ -164,13 +170,19 @@ impl Shell {
         }
     }
 
+    fn submit_checked(&mut self, ticket: Ticket, command: VirtCommand) {
+        match command {
+            VirtCommand::Start(server) if self.passthrough.delays_start(ticket, server) => {}
+            command => self.submit(ticket, command),
+        }
+    }
+
     fn submit_commands(&mut self) {
         self.run_records.save(self.agent.run_records());
 
         while let Some((ticket, command)) = self.agent.poll_command() {
-            match command {
-                VirtCommand::Start(server) if self.passthrough.delays_start(ticket, server) => {}
-                command => self.submit(ticket, command),
+            if let Some(command) = self.disk_checks.intercept(ticket, command) {
+                self.submit_checked(ticket, command);
             }
         }
 
@@ -274,6 +286,10 @@ impl Shell {
             self.passthrough.set_desired(&desired);
         }
 
+        let ordered: Vec<OrderedGuest> = desired.servers.iter().filter_map(OrderedGuest::of).collect();
+        self.start_orders.save(&serde_json::to_string(&ordered).expect("the orders are JSON"));
+
+        self.disk_checks.set_desired(&desired);
         self.saved_memory.set_desired(&desired);
         self.peers.update(&desired);
         self.agent.set_desired(self.began.elapsed(), desired);
@@ -281,6 +297,7 @@ impl Shell {
 
     fn report(&mut self, mut report: Report) {
         if let Report::Done(ticket, result) = &mut report {
+            self.disk_checks.after(*ticket, result);
             self.peers.after(*ticket, result);
             if let Some(waiter) = self.waiters.remove(ticket) {
                 return drop(waiter.send(result.clone()));
@@ -367,10 +384,18 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let (peers, mut peer_events) = Peers::new(&flags.tag, folder.clone(), sockets);
     let run_records = RunRecords::load(folder.run_records(), run_records::boot_id());
     let pending = watch::Sender::new(PendingReport::new(run_records.has_booted()));
+
+    let guests_conf = if flags.is_fake { None } else { flags.ceph_conf.clone() };
+    let isolation = Isolation::new(cloud.clone(), folder.peers());
+    let record = RecordKeeper::new(guests_conf.clone(), cloud.clone(), isolation.clone());
+    let addresses = CephAddresses::new(cloud.clone(), record.clone(), flags.is_fake);
+
     let mut shell = Shell {
         began: Instant::now(),
         agent: Agent::new(storage.clone()).with_records(run_records.servers(), System::random_u64()),
         run_records,
+        start_orders: StateFile::load(folder.start_orders()),
+        disk_checks: DiskChecks::new(guests_conf, addresses.clone()),
         hypervisor: libvirt.map_or_else(HypervisorDriver::fake, HypervisorDriver::libvirt),
         folder: folder.clone(),
         storage,
@@ -428,15 +453,11 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     ));
     let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();
-    let isolation = Isolation::new(cloud.clone(), folder.peers());
-    let record =
-        RecordKeeper::new(flags.ceph_conf.filter(|_| !flags.is_fake), cloud.clone(), isolation.clone());
     let accept_identity = {
         let pending = pending.clone();
         move || pending.send_modify(|pending| pending.identity_stage = Some(IdentityStage::Accepted))
     };
     tasks.spawn_local(record.clone().run(accept_identity));
-    let addresses = CephAddresses::new(cloud.clone(), record.clone(), flags.is_fake);
     tasks.spawn_local(crate::claims::run(flags.tag.clone(), networks.claims(), isolation.clone()));
     tasks.spawn_local(cloud_sync::listen(
         poll,
@@ -476,6 +497,10 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
             Some((ticket, is_stored)) = shell.marks.next() => {
                 shell.agent.mark_done(shell.began.elapsed(), ticket, is_stored);
             }
+            Some(verdict) = shell.disk_checks.next() => match verdict {
+                Verdict::Submit(ticket, command) => shell.submit_checked(ticket, command),
+                Verdict::Refuse(ticket, fault) => shell.report(Report::Done(ticket, Err(fault))),
+            },
             Some(event) = shell.passthrough.next() => shell.pci_event(event),
             Some(event) = peer_events.recv() => shell.peer_event(event),
             Some((server, to)) = browsers.recv() => shell.locate(server, to),

@@ -24,9 +24,11 @@ pub mod record;
 pub mod restart;
 pub mod secure_boot;
 pub mod sequence;
+pub mod shutdown_order;
 pub mod source;
 pub mod sync;
 pub mod usage;
+pub mod volume_tag;
 
 use hardware::{DiskOptions, Hardware, is_default};
 use hostnet_core::Plan;
@@ -200,6 +202,9 @@ pub struct Disk {
     pub id: String,
     /// Pool and image: `volumes/volume-...`.
     pub image: String,
+    /// The host opens the image only if it has the [`volume_tag`] of this volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_tag: Option<String>,
     /// Without one it is in the cloud's own cluster, and the host's own key opens it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<source::DiskSource>,

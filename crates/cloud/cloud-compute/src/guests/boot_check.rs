@@ -1,7 +1,7 @@
 //! The check of a server's disks before its guest boots.
 //!
-//! A host opens each image by its name. That name may lead nowhere, or, if the volume was imported or
-//! managed, to an image that has taken the name since.
+//! An image's name may lead nowhere, or, if the volume was imported or managed, to an image that has taken
+//! the name since. A host refuses such a disk, too, but keeps trying. This check ends the task with a fault.
 
 use super::open_disks::has_image;
 use crate::other_services;

@@ -188,11 +188,14 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
     let at = other_services::location(state, d);
     let image = at.as_ref().map_or_else(|| format!("unscheduled/{id}"), ToString::to_string);
 
+    let volume_tag = at.as_ref().and_then(|at| cloud_volume::identity::expected_tag(&state.volume, at));
+
     // QEMU cannot resize what it may not write. The guest sees the new size at its next start.
     let bytes = d.grown.filter(|_| !options.read_only && !drive.cdrom);
     host_state::Disk {
         id,
         image,
+        volume_tag: volume_tag.map(str::to_owned),
         source: at.and_then(|at| storage.source(&at.pool, secret_uuid)),
         passphrase: other_services::passphrase(state, d),
         copy: other_services::disk_copy(state, s, d),

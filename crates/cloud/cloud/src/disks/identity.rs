@@ -5,18 +5,11 @@ use super::holders::{self, Action};
 use super::volumes::NewImage;
 use super::{At, Fail, build, find_id, forced, forget_name, id, lookup, move_to_trash, remove_leftovers};
 use cloud_core::volume::{VolumeJob, image_bytes};
+use host_state::volume_tag;
 use rados_core::{Host, Pool};
 use rbd_core::{directory, metadata, names};
 use std::time::Duration;
 use types::Errno;
-
-/// The key of the image's metadata that has the volume's id.
-const TAG_KEY: &str = "loligo.volume_id";
-
-/// The key of a further volume's tag. A mirrored image may be a volume of a cloud at each site.
-fn further_tag_key(volume: &str) -> String {
-    format!("{TAG_KEY}.{volume}")
-}
 
 /// What a volume's name leads to.
 enum Lookup {
@@ -29,9 +22,9 @@ enum Lookup {
 async fn look_up<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<Lookup, Fail> {
     let own_id = async || {
         let image_id = id(pool, name).await?.ok_or(Errno::ENOENT)?;
-        let tag = metadata::get(pool, &names::header(&image_id), TAG_KEY).await?;
+        let tag = metadata::get(pool, &names::header(&image_id), volume_tag::KEY).await?;
         if tag != volume.as_bytes() {
-            metadata::get(pool, &names::header(&image_id), &further_tag_key(volume)).await?;
+            metadata::get(pool, &names::header(&image_id), &volume_tag::further_key(volume)).await?;
         }
         Ok(image_id)
     };
@@ -52,10 +45,10 @@ pub async fn tag<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<()
 /// Tags the image with this RBD id. Another volume's tag stays.
 pub async fn tag_by_id<R: Host>(pool: &Pool<R>, image_id: &str, volume: &str) -> Result<(), Errno> {
     let header = names::header(image_id);
-    let key = match metadata::get(pool, &header, TAG_KEY).await {
+    let key = match metadata::get(pool, &header, volume_tag::KEY).await {
         Ok(tag) if tag == volume.as_bytes() => return Ok(()),
-        Ok(_) => further_tag_key(volume),
-        Err(Errno::ENOENT) => TAG_KEY.to_owned(),
+        Ok(_) => volume_tag::further_key(volume),
+        Err(Errno::ENOENT) => volume_tag::KEY.to_owned(),
         Err(e) => return Err(e),
     };
     metadata::set(&forced(pool), &header, &key, volume.as_bytes()).await
@@ -65,9 +58,7 @@ pub async fn tag_by_id<R: Host>(pool: &Pool<R>, image_id: &str, volume: &str) ->
 pub async fn check<R: Host>(pool: &Pool<R>, name: &str, volume: &str) -> Result<(), Fail> {
     match look_up(pool, name, volume).await? {
         Lookup::Missing | Lookup::Own(_) => Ok(()),
-        Lookup::Foreign => Err(Fail::never(format!(
-            "another image has taken the name {name}: its metadata {TAG_KEY} is not {volume}"
-        ))),
+        Lookup::Foreign => Err(Fail::never(volume_tag::mismatch(name, volume))),
     }
 }
 
