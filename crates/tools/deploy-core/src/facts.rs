@@ -7,6 +7,7 @@ use crate::path_info::PathInfo;
 use crate::step::Daemon;
 use crate::target::is_word;
 use core::net::IpAddr;
+use host_state::shutdown_order::OrderedGuest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,6 +103,9 @@ pub struct Host {
     /// That of its agent, if one was chosen.
     #[serde(default)]
     pub tunnel_address: Option<IpAddr>,
+    /// Those of its guests that have a start order.
+    #[serde(default)]
+    pub ordered_guests: Vec<OrderedGuest>,
     pub osds: Vec<Record>,
     /// OSDs with a disk that is missing.
     pub lost: BTreeSet<u32>,

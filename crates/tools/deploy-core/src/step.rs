@@ -204,6 +204,8 @@ pub enum Step {
     RestoreDisks(Described, String),
     /// Makes the first member's folder from the same backup.
     RestoreCloud(Described, String),
+    /// Fails while the last restore lacks something.
+    CheckRestore,
     /// Makes the cloud's pools and users.
     CloudPools,
     /// Makes the user by which the cloud's web page changes the cluster, or removes it.
@@ -273,6 +275,8 @@ pub enum Step {
     Reboot,
     /// Stops daemons until the next boot.
     Halt(Layer),
+    /// Asks these guests to shut down, and waits for them at most so many seconds. It cuts no power.
+    HaltFirst(Vec<String>, u64),
     /// Asks all guests to shut down, and cuts the power of those that run after so many seconds.
     HaltGuests(u32),
     PowerOff,
@@ -434,6 +438,9 @@ impl fmt::Display for Step {
             Step::Halt(Layer::Cloud) => write!(f, "stop the cloud and its agents"),
             Step::Halt(Layer::Gateways) => write!(f, "stop the gateways"),
             Step::Halt(Layer::FileSystems) => write!(f, "stop the file systems"),
+            Step::HaltFirst(guests, seconds) => {
+                write!(f, "give {} {seconds} s to shut down first", guests.join(", "))
+            }
             Step::HaltGuests(seconds) => write!(f, "give the guests {seconds} s to shut down"),
             Step::PowerOff => write!(f, "power off"),
             Step::KeepFile(_) => write!(f, "keep a copy of the file in the cluster"),
@@ -478,6 +485,7 @@ impl fmt::Display for Step {
             Step::Restart(daemon) => write!(f, "restart {daemon}"),
             Step::Retire(daemon) => write!(f, "retire {daemon}"),
             Step::AwaitClean => write!(f, "wait until all PGs are clean"),
+            Step::CheckRestore => write!(f, "check that the restore is complete"),
             Step::Health => write!(f, "check the cluster's health"),
             Step::TellLevel => write!(f, "check the format level"),
             Step::FinalizeStorage => write!(f, "finalize the storage's upgrade"),

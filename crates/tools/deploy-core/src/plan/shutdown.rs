@@ -3,6 +3,8 @@
 use super::planner::Planner;
 use crate::failure::Failure;
 use crate::step::{Daemon, Layer, Step};
+use host_state::shutdown_order::{self, OrderedGuest};
+use std::time::Duration;
 
 impl Planner<'_> {
     /// `shutdown`. It may run on a UPS's battery, so it needs no quorum, and no host holds up the others.
@@ -29,6 +31,19 @@ impl Planner<'_> {
 
         self.on_all(&names, &Step::Halt(Layer::Stewards))?;
         self.on_all(&names, &Step::Halt(Layer::Cloud))?;
+
+        let ordered: Vec<OrderedGuest> =
+            hosts.iter().flat_map(|(_, host)| &host.ordered_guests).cloned().collect();
+        for stage in shutdown_order::early_stages(&ordered, Duration::from_secs(guest_seconds.into())) {
+            for (name, host) in &hosts {
+                let ids = host.ordered_guests.iter().map(|guest| &guest.id);
+                let due: Vec<String> = ids.filter(|id| stage.guests.contains(*id)).cloned().collect();
+                if !due.is_empty() {
+                    self.step(name, Step::HaltFirst(due, stage.timeout.as_secs().max(1)))?;
+                }
+            }
+            self.barrier();
+        }
 
         for (name, _) in hosts.iter().filter(|(_, host)| host.state(&Daemon::Agent).is_some()) {
             self.step(name, Step::HaltGuests(guest_seconds))?;

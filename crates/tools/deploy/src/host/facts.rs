@@ -44,6 +44,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         has_client_lib: setup::will_have_client_lib(package),
         uses_client_lib: cloud::uses_client_lib().filter(|_| daemons.contains(&Daemon::Agent)),
         tunnel_address: cloud::agent_flag("tunnel-address").first().and_then(|text| text.parse().ok()),
+        ordered_guests: super::shutdown::ordered_guests(),
         conf: setup::conf_text()?,
         pushed: setup::pushed(),
         stock_mds: daemons.iter().filter(|d| units::is_stock_mds(d)).cloned().collect(),

@@ -84,7 +84,8 @@ pub fn serve() -> io::Result<()> {
 /// Takes one step with the files that it needs, and answers those that it gives. Its work is durable then.
 pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
     // Another command's step may take hours, and a battery does not last so long.
-    let is_urgent = matches!(step, Step::Halt(_) | Step::HaltGuests(_) | Step::PowerOff);
+    let is_urgent =
+        matches!(step, Step::Halt(_) | Step::HaltFirst(..) | Step::HaltGuests(_) | Step::PowerOff);
     let _turn = if is_urgent { None } else { Some(system::take_turn()?) };
 
     let given = undone::watch(step, files, || carry_out(step, files))?;
@@ -153,6 +154,7 @@ fn carry_out(step: &Step, files: &Files) -> anyhow::Result<Files> {
         }
         Step::LinkSteward => steward::link(file(files::OPENRC)?, file(files::RECORDS_KEY)?)?,
         Step::RestoreDisks(store, from) => steward::restore_disks(store, from, files)?,
+        Step::CheckRestore => steward::check_restore()?,
         Step::RestoreCloud(store, from) => steward::restore_cloud(store, from, files)?,
         Step::DrainHost(host) => reboot::drain(host)?,
         Step::ReturnHost(host) => reboot::give_back(host)?,
@@ -160,6 +162,7 @@ fn carry_out(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::ReleaseOsds(ids) => reboot::release_osds(ids)?,
         Step::Reboot => reboot::begin()?,
         Step::Halt(layer) => shutdown::halt(*layer)?,
+        Step::HaltFirst(guests, seconds) => shutdown::halt_first(guests, *seconds),
         Step::HaltGuests(seconds) => shutdown::halt_guests(*seconds)?,
         Step::PowerOff => shutdown::power_off()?,
         Step::KeepFile(text) => Ceph::admin()?.keep_file(text),

@@ -1,8 +1,10 @@
 //! The steps of a site's shutdown.
 
 use super::system::{exists, read_output, run, say};
+use super::units;
 use crate::wire::Level;
-use deploy_core::Layer;
+use deploy_core::{Daemon, Layer};
+use host_state::shutdown_order::{self, OrderedGuest};
 use std::time::{Duration, Instant};
 
 /// A guest that is still booting misses its power button.
@@ -25,22 +27,30 @@ fn virsh(words: &[&str]) -> anyhow::Result<String> {
     read_output(&[&["timeout", "30", "virsh", "--quiet", "--connect=qemu:///system"], words].concat())
 }
 
-fn guests(filter: &[&str]) -> anyhow::Result<Vec<String>> {
-    let names = virsh(&[&["list", "--name"], filter].concat())?;
-    Ok(names.lines().filter(|name| !name.is_empty()).map(str::to_owned).collect())
+fn guests(flags: &[&str]) -> anyhow::Result<Vec<String>> {
+    let names = virsh(&[&["list"], flags].concat())?;
+    Ok(names.split_whitespace().map(str::to_owned).collect())
 }
 
-pub fn halt_guests(seconds: u32) -> anyhow::Result<()> {
-    // A host with the fake hypervisor has no libvirt.
-    if !exists("/usr/bin/virsh") {
-        return Ok(());
-    }
+/// The guests that have a start order, as the host's agent has last written them down.
+pub fn ordered_guests() -> Vec<OrderedGuest> {
+    let path = format!("{}/{}", units::home(&Daemon::Agent), shutdown_order::FILE);
+    serde_json::from_slice(&std::fs::read(path).unwrap_or_default()).unwrap_or_default()
+}
 
-    // A paused guest stays so: it may be in the middle of a volume's switch.
-    let deadline = Instant::now() + Duration::from_secs(seconds.into());
+/// A host with the fake hypervisor has no libvirt.
+fn has_libvirt() -> bool {
+    exists("/usr/bin/virsh")
+}
+
+/// Asks the guests that `running` lists to shut down, until it lists none or the time is over.
+///
+/// A paused guest stays so: it may be in the middle of a volume's switch.
+fn await_shutdown(seconds: u64, running: impl Fn() -> anyhow::Result<Vec<String>>) -> anyhow::Result<()> {
+    let deadline = Instant::now() + Duration::from_secs(seconds);
     let mut next_request = Instant::now();
     while Instant::now() < deadline {
-        let running = guests(&["--state-running"])?;
+        let running = running()?;
         if running.is_empty() {
             break;
         }
@@ -53,8 +63,31 @@ pub fn halt_guests(seconds: u32) -> anyhow::Result<()> {
         }
         std::thread::sleep(POLL);
     }
+    Ok(())
+}
 
-    for guest in guests(&[])? {
+/// A failure is only a warning, because [`halt_guests`] follows, and asks these guests again.
+pub fn halt_first(ids: &[String], seconds: u64) {
+    let running = || {
+        let mut running = guests(&["--uuid", "--state-running"])?;
+        running.retain(|id| ids.contains(id));
+        Ok(running)
+    };
+
+    if has_libvirt()
+        && let Err(e) = await_shutdown(seconds, running)
+    {
+        say(Level::Warning, &format!("the guests may not shut down in their order: {e:#}"));
+    }
+}
+
+pub fn halt_guests(seconds: u32) -> anyhow::Result<()> {
+    if !has_libvirt() {
+        return Ok(());
+    }
+
+    await_shutdown(seconds.into(), || guests(&["--name", "--state-running"]))?;
+    for guest in guests(&["--name"])? {
         if virsh(&["destroy", &guest]).is_ok() {
             say(Level::Warning, &format!("{guest} has not shut down, so its power was cut"));
         }

@@ -3,6 +3,7 @@
 use super::{has_in_order, host, plan, running};
 use deploy_core::facts::State;
 use deploy_core::{Daemon, Failure, Planner, World};
+use host_state::shutdown_order::OrderedGuest;
 
 #[test]
 fn guests_stop_after_the_cloud_and_before_the_storage_also_without_a_quorum() {
@@ -36,4 +37,22 @@ fn a_host_that_is_left_running_makes_the_shutdown_fail() {
 
     world.hosts.insert("c".into(), Err(Failure::new("no route", "")));
     assert_eq!(failed_hosts(&world), ["c"]);
+}
+
+#[test]
+fn guests_stop_in_the_reverse_of_their_start_order_across_hosts() {
+    let guest = |id: &str, order| OrderedGuest { id: id.to_owned(), project: "shop".to_owned(), order };
+    let mut world = running();
+    for (name, guests) in [("a", vec![guest("nfs", 1), guest("web", 3)]), ("b", vec![guest("db", 2)])] {
+        host(&mut world, name).daemons.push((Daemon::Agent, State::Running));
+        host(&mut world, name).ordered_guests = guests;
+    }
+
+    let steps = [
+        "b: stop the cloud and its agents; \n",
+        "a: give web 45 s to shut down first; \n",
+        "b: give db 45 s to shut down first; \n",
+        "a: give the guests 45 s to shut down; b: give the guests 45 s to shut down; \n",
+    ];
+    has_in_order(&plan(&world, |p| p.shut_down(45)), &steps);
 }
