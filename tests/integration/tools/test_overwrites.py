@@ -114,6 +114,27 @@ def test_a_new_object_of_several_requests_is_absent_or_whole(pool):
     assert run("rados -p", pool, "ls").split() == ["object"]
 
 
+def test_an_empty_input_at_an_offset_erases_nothing(pool):
+    put(pool, b"0123456789")
+    loligo("rados -p", pool, "put", "object", "/dev/null", "--offset", "4")
+    assert get(pool) == b"0123456789"
+
+    loligo("rados -p", pool, "put", "object", "/dev/null", "--offset", "12")
+    assert get(pool) == b"0123456789\0\0"
+
+
+def test_an_object_that_cannot_be_staged_is_written_only_in_place(pool):
+    longest = "x" * 2048
+    Path("source").write_bytes(NEW * 11)
+    loligo("rados -p", pool, "put", longest, "-", stdin="old")
+
+    loligo_refuses(1, "cannot stage", "rados -p", pool, "put", longest, "source")
+    assert run("rados -p", pool, "get", longest, "-") == "old"
+
+    loligo("rados -p", pool, "put", longest, "source", "--in-place")
+    assert run("rados -p", pool, "stat", longest).endswith(f"size {11 * len(NEW)}\n")
+
+
 def test_a_copy_of_a_pool_keeps_the_locators_of_its_objects(cluster, pool):
     cluster.create_pool(f"{pool}-copy")
     loligo("rados -p", pool, "--object-locator", "key", "put", "object", "-", stdin="bytes")

@@ -8,7 +8,7 @@ use super::fail::{Fail, errno, why};
 use super::objects::present;
 use super::pools::{Objects, cannot_list};
 use super::print::shown;
-use super::staging::{Staging, creation, is_conflict, warn_in_place};
+use super::staging::{Staging, creation, explain_refusal, is_conflict};
 use super::work::Work;
 use bytes::Bytes;
 use denc::{Decoder, DencError, Encoder, Features};
@@ -295,6 +295,7 @@ struct Import<'a> {
     sections: Sections,
     is_dry: bool,
     keeps: bool,
+    in_place: bool,
     out: &'a mut dyn Write,
 }
 
@@ -320,7 +321,8 @@ pub async fn import(w: &mut Work<'_>) -> Result<(), Fail> {
     let sections = Sections::open(from).map_err(failed)?;
     let is_dry = has("--dry-run");
     let keeps = has("--no-overwrite");
-    let mut import = Import { pool: present(&pool), sections, is_dry, keeps, out: w.out };
+    let in_place = w.options.in_place;
+    let mut import = Import { pool: present(&pool), sections, is_dry, keeps, in_place, out: w.out };
     import.run().await.map_err(failed)
 }
 
@@ -372,7 +374,7 @@ impl Import<'_> {
         self.say(&format!("{text} #{id}#"))?;
 
         let state = if is_wanted && !self.is_dry { State::Unsent } else { State::Skipped };
-        let mut writer = ObjectWriter { pool, name, keeps: self.keeps, state };
+        let mut writer = ObjectWriter { pool, name, keeps: self.keeps, in_place: self.in_place, state };
         let written = self.content(&mut writer).await;
         if let State::Staged(staging) = writer.state {
             staging.discard().await;
@@ -419,12 +421,13 @@ impl Import<'_> {
 }
 
 /// Writes one imported object. The former one goes in the request that brings all of the new one, so a
-/// damaged stream leaves it whole. The exception is an object with more than [`STAGED_METADATA_MAX`].
+/// damaged stream leaves it whole. That does not hold with `--in-place`.
 struct ObjectWriter {
     pool: Pool<Cluster>,
     name: Bytes,
     /// An existing object stays.
     keeps: bool,
+    in_place: bool,
     state: State,
 }
 
@@ -439,23 +442,18 @@ enum State {
 impl ObjectWriter {
     /// `metadata_bytes` counts the object's omap and xattrs up to the end of `content`.
     async fn send(&mut self, content: Op, is_last: bool, metadata_bytes: usize) -> Result<(), Errno> {
-        let can_stage = metadata_bytes <= STAGED_METADATA_MAX;
-        if !can_stage && matches!(self.state, State::Unsent | State::Staged(_)) {
-            warn_in_place(&self.name, "its omap is too large");
-            self.commit_staged().await?;
+        if metadata_bytes > STAGED_METADATA_MAX && matches!(self.state, State::Staged(_)) {
+            explain_refusal(&self.name, "its omap is too large");
+            return Err(Errno::EFBIG);
         }
 
         match &mut self.state {
             State::Skipped => {}
+            State::Unsent if !is_last && !self.in_place => {
+                let staging = Staging::begin(&self.pool, &self.name, creation(content, false)).await?;
+                self.state = State::Staged(Box::new(staging));
+            }
             State::Unsent => {
-                if !is_last
-                    && can_stage
-                    && let Some(staging) =
-                        Staging::begin(&self.pool, &self.name, creation(content.clone(), false)).await?
-                {
-                    self.state = State::Staged(Box::new(staging));
-                    return Ok(());
-                }
                 self.state = State::InPlace;
                 self.pool.operate(self.name.clone(), creation(content, self.keeps)).await?;
             }
@@ -469,7 +467,7 @@ impl ObjectWriter {
         if is_last { self.commit_staged().await } else { Ok(()) }
     }
 
-    /// Replaces the target by what is staged, if anything is. Later requests then go to the target.
+    /// Replaces the target by what is staged, if anything is.
     async fn commit_staged(&mut self) -> Result<(), Errno> {
         match std::mem::replace(&mut self.state, State::InPlace) {
             State::Staged(staging) => {

@@ -28,6 +28,7 @@ pub struct Options {
     pub all: bool,
     pub default: bool,
     pub force_full: bool,
+    pub in_place: bool,
     pub offset: Option<u64>,
     /// Bytes of one request.
     pub op_size: Option<u64>,
@@ -97,6 +98,7 @@ impl Options {
             "--all" => Switch(&mut self.all),
             "--default" => Switch(&mut self.default),
             "--force-full" => Switch(&mut self.force_full),
+            "--in-place" => Switch(&mut self.in_place),
             "--offset" => Number(&mut self.offset),
             "-b" | "--block-size" => Number(&mut self.op_size),
             "-O" | "--object-size" => Number(&mut self.object_size),

@@ -1,4 +1,4 @@
-//! `put` and `append`. The object changes in one step, and only once all input is read.
+//! `put` and `append`. Without `--in-place`, the object changes in one step, once all input is read.
 
 use super::fail::{Fail, errno, why};
 use super::print::shown;
@@ -32,7 +32,6 @@ impl Place {
             Place::End => Op::write().append(piece),
             Place::Whole if written == 0 => Op::write().write_full(piece),
             Place::Whole => Op::write().write_at(written, piece),
-            Place::At(start) if piece.is_empty() => Op::write().write_full(piece).truncate(start),
             Place::At(start) => Op::write().write_at(start.saturating_add(written), piece),
         }
     }
@@ -52,11 +51,17 @@ async fn run(w: &mut Work<'_>, place: Place, verb: &str) -> Result<(), Fail> {
     let (object, args) = w.object(1)?;
     let mut input = Input::open(&args[0], w.op_size())?;
 
-    let done = write(&pool, &object, &mut input, place).await;
+    let done = write(&pool, &object, &mut input, place, w.options.in_place).await;
     done.map_err(|e| Fail::with(format_args!("error {verb} {name}/{}", shown(&object)), e))
 }
 
-async fn write(pool: &Pool<Cluster>, object: &Bytes, input: &mut Input, place: Place) -> Result<(), Errno> {
+async fn write(
+    pool: &Pool<Cluster>,
+    object: &Bytes,
+    input: &mut Input,
+    place: Place,
+    in_place: bool,
+) -> Result<(), Errno> {
     if input.ends_within(ONE_REQUEST_MAX)? {
         let whole = input.ahead.make_contiguous().concat();
         match pool.operate(object.clone(), place.request(0, whole.into())).await {
@@ -66,6 +71,10 @@ async fn write(pool: &Pool<Cluster>, object: &Bytes, input: &mut Input, place: P
         }
     }
 
+    if in_place {
+        let send = async |request| pool.operate(object.clone(), request).await.map(drop);
+        return write_pieces(input, place, send).await;
+    }
     write_staged(pool, object, input, place).await
 }
 
@@ -87,11 +96,7 @@ async fn write_staged(
         }
     };
 
-    let Some(mut staging) = Staging::begin(pool, object, begin).await? else {
-        let in_place = async |request| pool.operate(object.clone(), request).await.map(drop);
-        return write_pieces(input, place, in_place).await;
-    };
-
+    let mut staging = Staging::begin(pool, object, begin).await?;
     match write_pieces(input, place, async |request| staging.write(request).await).await {
         Ok(()) => staging.commit(guard).await,
         Err(e) => {

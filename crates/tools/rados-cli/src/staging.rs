@@ -27,14 +27,10 @@ pub struct Staging {
 }
 
 impl Staging {
-    /// Creates the staged object by `first`, which must replace whatever is there. `None`, after a warning,
-    /// where the target can only be written in place: the user may not read, the name is too long for a
-    /// suffix, or `first` copies an object that is damaged or has too large an omap.
-    pub async fn begin(
-        target_pool: &Pool<Cluster>,
-        target: &Bytes,
-        first: Op,
-    ) -> Result<Option<Staging>, Errno> {
+    /// Creates the staged object by `first`, which must replace whatever is there. That is impossible
+    /// if the user may not read, if the name is too long for a suffix, and if `first` copies an object that
+    /// is damaged or has too large an omap.
+    pub async fn begin(target_pool: &Pool<Cluster>, target: &Bytes, first: Op) -> Result<Staging, Errno> {
         let mut pool = target_pool.clone();
         if pool.key.is_empty() {
             pool.key = target.clone();
@@ -49,12 +45,12 @@ impl Staging {
         let version = match created {
             Ok(answer) => answer.user_version,
             Err(e @ (Errno::EPERM | Errno::EACCES | Errno::ENAMETOOLONG | Errno::EIO | Errno::EFBIG)) => {
-                warn_in_place(target, &why(e));
-                return Ok(None);
+                explain_refusal(target, &why(e));
+                return Err(e);
             }
             Err(e) => return Err(e),
         };
-        Ok(Some(Staging { target_pool: target_pool.clone(), target: target.clone(), pool, name, version }))
+        Ok(Staging { target_pool: target_pool.clone(), target: target.clone(), pool, name, version })
     }
 
     /// Changes the staged object.
@@ -102,9 +98,10 @@ pub fn creation(content: Op, keeps: bool) -> Op {
     content.ops.into_iter().fold(start.create(true), Op::with)
 }
 
-/// Tells the user that an interruption would leave a part of this object.
-pub fn warn_in_place(target: &Bytes, reason: &str) {
-    aside(&format!("warning: cannot stage {}, so it is written in place: {reason}", shown(target)));
+/// Tells the user why this object is not written, and how it can be.
+pub fn explain_refusal(target: &Bytes, reason: &str) {
+    aside(&format!("cannot stage {}: {reason}", shown(target)));
+    aside("--in-place writes it anyway; an interruption then leaves a part of it");
 }
 
 /// The errors of an assertion about a version.
