@@ -13,7 +13,7 @@ from harness.cluster import loligo, loligo_refuses
 from harness.iscsi import POOLS, SECRET, Gateway, add_login, export, make_pools, owner
 from harness.iscsi_initiator import CHECK_CONDITION, DATA_PROTECT, GOOD, UNIT_ATTENTION, Session, refusal, write_cdb
 from harness.process import Background, refused, run, run_bytes
-from harness.wait import LIMIT_SECONDS, wait_for
+from harness.wait import LIMIT_SECONDS, wait_for, wait_until
 
 AUTHENTICATION_FAILED = 0x0201
 TARGET_REMOVED = 0x0204
@@ -236,6 +236,26 @@ def test_no_command_destroys_an_exported_image(gateway, disk, image):
     loligo("iscsi export rm", disk)
     loligo("rbd snap purge --no-progress", image)
     run("rbd rm --no-progress", image)
+
+
+def test_stock_neither_rolls_back_nor_shrinks_an_image_under_a_session(gateway, disk, image):
+    def is_locked():
+        return run("rbd lock ls", image) != ""
+
+    run("rbd snap create --no-progress", f"{image}@empty")
+    session = login(gateway, disk)
+    assert session.write(0, DATA) == GOOD
+
+    # This command takes the lock from the gateway.
+    loligo("rbd object-map rebuild --no-progress", image)
+    wait_until("the gateway's lock", is_locked)
+    refused(30, "rollback failed", "rbd snap rollback --no-progress", f"{image}@empty")
+    refused(16, "resize error", "rbd resize --no-progress --allow-shrink --size 4K", image)
+    assert session.read(0, 100) == DATA
+
+    run("rbd snap create --no-progress", f"{image}@full")
+    run("rbd resize --no-progress --size 1G", image)
+    session.logout()
 
 
 def test_writes_fail_while_the_image_is_in_the_trash(gateway, disk, image):

@@ -518,6 +518,7 @@ pub async fn snap_rollback<R: Host>(
 
         // No image changes unless all can. An interrupted removal has taken some parts, or their bytes.
         for (image, part) in images.iter().zip(&snap.parts) {
+            image.exclude_writers().await?;
             image.check_not_migrating()?;
             if image.header().snap(part.snap)?.info.namespace.kind != snap_ns::GROUP {
                 return Err(Errno::ENOENT);
@@ -533,6 +534,7 @@ pub async fn snap_rollback<R: Host>(
 
         drop(alone);
         for image in images {
+            image.admit_writers().await;
             image.announce_to_writers().await?;
         }
         Ok(())

@@ -15,6 +15,8 @@ use types::{Errno, PoolId, SnapContext, SnapId, Utime};
 
 /// Name of the lock that the one writer of an image has.
 pub const LOCK: &str = "rbd_lock";
+/// Name of the shared lock that lists the writers of an image without the feature `exclusive-lock`.
+pub(crate) const WRITERS: &str = "loligo_writers";
 /// Snapshots that one request describes.
 const SNAPS_AT_ONCE: usize = 32;
 
@@ -91,6 +93,8 @@ pub struct Header {
     pub migration: Option<Spec>,
     /// Holders of the lock.
     pub lock: LockInfo,
+    /// The clients that write it without the exclusive lock.
+    pub(crate) writers: LockInfo,
     /// When it was made.
     pub created: Utime,
     /// When it was read last, roughly.
@@ -149,7 +153,8 @@ impl Header {
             .rbd("get_access_timestamp", |_| {})
             .rbd("get_modify_timestamp", |_| {})
             .rbd("op_features_get", |_| {})
-            .rbd("image_group_get", |_| {});
+            .rbd("image_group_get", |_| {})
+            .lock_info(WRITERS);
 
         let a = pool.operate(oid.clone(), op).await?;
         let (order, size) = decoded(&a, 0, |d| Ok((d.u8()?, d.u64()?)))?;
@@ -186,6 +191,7 @@ impl Header {
             parent: parent.exists().then_some(parent),
             group: (group.pool >= 0).then_some(group),
             lock: lock::info(&a.output(8))?,
+            writers: lock::info(&a.output(14))?,
             created: get(&a, 9)?,
             accessed: get(&a, 10)?,
             modified: get(&a, 11)?,

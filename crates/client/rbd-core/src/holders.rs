@@ -4,6 +4,7 @@
 use crate::header::Header;
 use crate::mirror::pool as mirroring;
 use crate::names;
+use crate::notify::{NOTIFY, News};
 pub use image_holders::{Command, Holder};
 use messages::OsdFlags;
 use rados_core::pool::key_set;
@@ -64,6 +65,17 @@ pub(crate) async fn users<R: Rados>(pool: &Pool<R>, id: &str) -> Result<Vec<u64>
         watchers.retain(|watcher| !daemons.contains(&watcher.name));
     }
     Ok(watchers.iter().map(|watcher| watcher.name.num as u64).collect())
+}
+
+/// True if another client has the image open, and answers. One that has died keeps its watch for a while.
+pub async fn has_live_user<R: Rados>(pool: &Pool<R>, id: &str) -> Result<bool, Errno> {
+    let users = users(pool, id).await?;
+    if users.is_empty() {
+        return Ok(false);
+    }
+
+    let (_, answers) = pool.notify(names::header(id), News::HeaderUpdated.write(), NOTIFY).await;
+    Ok(answers.replies.keys().any(|(gid, _)| users.contains(gid) && *gid != pool.rados.global_id()))
 }
 
 /// True if the image with this id has an iSCSI export, as far as this client can tell.

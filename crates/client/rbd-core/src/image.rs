@@ -5,11 +5,12 @@
 //!   (snapshots, sizes, the lock's release) is alone in there.
 //! - Writes respect the snapshots of the newest header. When somebody says that it changed, it is read before
 //!   the next request.
-//! - An image with the feature `exclusive-lock` is written only while this client has the lock.
+//! - An image with the feature `exclusive-lock` is written only while this client has the lock. One without
+//!   it is written only by a handle that is registered as a [writer](crate::writers).
 
 use crate::dirty::Cache;
 use crate::header::Header;
-use crate::state::{Access, Image, Inner, Lease, Migrating, ObjectMap, Open, Ownership};
+use crate::state::{Access, Image, Inner, Lease, Migrating, ObjectMap, Open, Ownership, Writer};
 use crate::sync::{Alone, Boxed, Flights, Gate, Pass, Signal, all};
 use crate::{ids, mirror, names};
 use rados_core::{Follower, Host, Note, Pool, Watched};
@@ -145,6 +146,7 @@ impl<R: Host> Image<R> {
             misses: Cell::new(0),
             confirmed_version: Cell::new(None),
             owner: Ownership::default(),
+            writer: Writer::default(),
             map: ObjectMap::default(),
             changed: Signal::default(),
             updates: Cell::new(0),
@@ -199,6 +201,7 @@ impl<R: Host> Image<R> {
         self.0.changed.tell();
         drop(self.0.owner.acquiring.enter_alone().await);
         self.release().await;
+        self.unregister().await;
         let flushed = self.0.cache.flushed();
         self.rados().note(Note::Event, || format!("image {} is closed", self.title()));
 
@@ -460,6 +463,11 @@ impl<R: Host> Image<R> {
             }
 
             self.check_may_write()?;
+            if self.must_register() {
+                drop(pass);
+                self.register().await?;
+                continue;
+            }
             if !self.lacks_lock() {
                 return Ok(pass);
             }
@@ -480,7 +488,8 @@ impl<R: Host> Image<R> {
 
     /// True when a write needs neither the lock nor another answer before it.
     pub(crate) fn may_write_now(&self) -> bool {
-        !self.is_read_only() && self.check_may_write().is_ok() && !self.lacks_lock() && self.has_lease()
+        let is_admitted = !self.lacks_lock() && !self.must_register();
+        !self.is_read_only() && self.check_may_write().is_ok() && is_admitted && self.has_lease()
     }
 
     /// Gets the lock. EROFS when somebody has it by hand: that may last for ever.
@@ -520,6 +529,11 @@ impl<R: Host> Image<R> {
             }
 
             self.check_writable()?;
+            if self.must_register() {
+                drop(alone);
+                self.register().await?;
+                continue;
+            }
             if !self.lacks_lock() {
                 return Ok(alone);
             }

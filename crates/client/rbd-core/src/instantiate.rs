@@ -19,6 +19,8 @@ pub fn instantiate<R: Host>() -> Vec<*const ()> {
         Image::<R>::refresh_stale as *const (),
         Image::<R>::acquire_by as *const (),
         Image::<R>::drop_lock as *const (),
+        Image::<R>::register as *const (),
+        Image::<R>::exclude_writers as *const (),
         Image::<R>::snap_create_in as *const (),
         Image::<R>::take_snap_alone as *const (),
         Image::<R>::remove_snap as *const (),

@@ -9,7 +9,7 @@
 //! has ended. Its successor has written since.
 
 use crate::directory;
-use crate::state::Image;
+use crate::state::{Image, Registration};
 use messages::ops::{Watch, watch_op};
 use messages::{OpCode, OsdFlags, OsdOp};
 use rados_core::{Host, Note, Op};
@@ -112,8 +112,8 @@ impl<R: Host> Image<R> {
         self.note_fence(self.0.pool.operate(oid, op).await.map(drop))
     }
 
-    /// Nothing fences a writer without the lock. Its write may have waited in a socket until the image was
-    /// migrated, and so counts only with a lease.
+    /// Ceph's clients fence no writer without the lock. Its write may have waited in a socket until the image
+    /// was migrated, and so counts only with a lease.
     pub(crate) fn confirm_write(
         &self,
         object: u64,
@@ -153,13 +153,13 @@ impl<R: Host> Image<R> {
         timeout > 0.0 && self.rados().now().since(began).as_secs_f64() >= timeout
     }
 
-    /// Checks the lock if we have it, and pings the watch.
+    /// Checks the lock or the registration if we have one, and pings the watch.
     fn lease_op(&self) -> Op {
         let mut ping = OsdOp::new(OpCode::WATCH);
         ping.set_watch(Watch { cookie: self.client_id().handle, op: watch_op::PING, ..Watch::default() });
 
         // Without the flag, Ceph's OSDs silently drop a ping that left before the pool became full.
-        self.if_owner(Op::read()).with(ping).with_flags(OsdFlags::FULL_TRY)
+        self.if_registered(self.if_owner(Op::read())).with(ping).with_flags(OsdFlags::FULL_TRY)
     }
 
     pub(crate) fn check_not_fenced(&self) -> Result<(), Errno> {
@@ -174,12 +174,13 @@ impl<R: Host> Image<R> {
         result
     }
 
-    /// Somebody has taken the lock by force. Unless the options say otherwise, that came with a fence, which
-    /// may have ended unseen.
+    /// Somebody has taken the lock or the registration away. Unless the options say otherwise, that came with
+    /// a fence, which may have ended unseen.
     pub(crate) fn lock_was_broken(&self) {
-        if self.0.owner.is_held() && self.settings().blocklist_on_break {
+        if (self.0.owner.is_held() || self.is_registered()) && self.settings().blocklist_on_break {
             self.fence();
         }
+        self.0.writer.registration.set(Registration::None);
         self.lost();
     }
 

@@ -29,6 +29,7 @@ mod changes;
 mod clone;
 mod copy;
 mod copy_ups;
+mod defend;
 pub mod diff;
 pub mod directory;
 mod dirty;
@@ -75,6 +76,7 @@ mod unwatched;
 mod watch;
 mod work;
 mod write;
+mod writers;
 
 pub use builder::ImageBuilder;
 pub use changes::{MapSeal, MapTrust};

@@ -140,6 +140,12 @@ impl<R: Host> Image<R> {
             // Whoever had the lock may have changed anything.
             let prepared = async {
                 self.reload().await?;
+
+                // The client that enabled the lock may have died before these writers knew of it.
+                if self.has_other_writers() {
+                    self.announce_to_all().await?;
+                    self.reload().await?;
+                }
                 self.open_map().await
             };
             let prepared = self.note_fence(prepared.await);
@@ -229,7 +235,7 @@ impl<R: Host> Image<R> {
         if self.is_own(id) { self.take_away(id).await } else { self.break_hold(id, facts).await }
     }
 
-    fn is_own(&self, id: &LockerId) -> bool {
+    pub(crate) fn is_own(&self, id: &LockerId) -> bool {
         id.entity.num as u64 == self.rados().global_id()
     }
 
@@ -242,6 +248,15 @@ impl<R: Host> Image<R> {
     }
 
     pub(crate) async fn fence_and_break(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
+        self.fence_holder(id, facts).await?;
+
+        // It may have died between a change and its notify.
+        self.0.is_unannounced.set(true);
+        self.take_away(id).await
+    }
+
+    /// Blocklists a client whose lock is about to be broken, unless the options say otherwise.
+    pub(crate) async fn fence_holder(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
         let addr = blocklist_name(&facts.addr);
         let settings = self.settings();
         self.rados().note(Note::Event, || {
@@ -256,10 +271,7 @@ impl<R: Host> Image<R> {
             };
             fence::blocklist(self.rados(), &addr, Some(term)).await?;
         }
-
-        // It may have died between a change and its notify.
-        self.0.is_unannounced.set(true);
-        self.take_away(id).await
+        Ok(())
     }
 
     async fn take_away(&self, id: &LockerId) -> Result<(), Errno> {

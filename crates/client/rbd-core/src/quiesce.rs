@@ -1,13 +1,15 @@
 //! What the clients of an image tell each other around a snapshot.
 //!
-//! Invariant: when a snapshot has succeeded, every client that may write without the lock knows of it, or has
-//! lost its watch, and so its [lease](crate::lease). A write that does not know a snapshot changes it.
+//! Invariant: when a snapshot has succeeded, every client that may write without the lock knows of it, or is
+//! [fenced](crate::writers). A write that does not know a snapshot changes it.
 
 use crate::directory::ignore;
+use crate::header::WRITERS;
 use crate::notify::{NOTIFY, News, RequestId, read_response, tell_all, tell_until_heard};
 use crate::state::Image;
 use crate::sync::{Alone, within};
 use rados_core::Host;
+use rados_core::pool::Replies;
 use std::time::Duration;
 use types::Errno;
 use types::rbd::feature;
@@ -110,19 +112,34 @@ impl<R: Host> Image<R> {
     }
 
     /// Says it until each of them has answered or is gone.
-    pub(crate) async fn announce_to_all(&self) -> Result<(), Errno> {
+    async fn announce(&self) -> Result<Replies, Errno> {
         let _announcing = self.0.announcing.enter().await;
         self.0.is_unannounced.set(false);
-        tell_until_heard(self.pool(), self.header_name(), &News::HeaderUpdated).await.map(drop)
+        tell_until_heard(self.pool(), self.header_name(), &News::HeaderUpdated).await
     }
 
-    /// The same before bytes go that readers may use. One that stays silent for so long does not stop that:
+    /// Announces a change, and fences the registered writers that have not answered.
+    pub(crate) async fn announce_to_all(&self) -> Result<(), Errno> {
+        // A writer that registers after this reads the header anyway.
+        let writers = self.pool().lock_info(self.header_name(), WRITERS).await?;
+        let replies = self.announce().await?.replies;
+        if planted!(ImpatientSnapshot) {
+            return Ok(());
+        }
+
+        self.fence_writers(&writers, |writer| {
+            !replies.keys().any(|(gid, _)| *gid == writer.entity.num as u64)
+        })
+        .await
+    }
+
+    /// Announces that bytes go which readers may use. One that stays silent for so long does not stop that:
     /// it may wait for the very space. Its lease has ended, so it reads the header before it believes a read.
     pub(crate) async fn announce_to_readers(&self) -> Result<(), Errno> {
-        ignore(Errno::ETIMEDOUT, self.announce_to_all().await)
+        ignore(Errno::ETIMEDOUT, self.announce().await.map(drop))
     }
 
-    /// The same for a change that only writers must know. One that gets the lock reads the header anyway.
+    /// Announces a change that only writers must know. One that gets the lock reads the header anyway.
     pub(crate) async fn announce_to_writers(&self) -> Result<(), Errno> {
         if self.header().has(feature::EXCLUSIVE_LOCK) {
             self.tell_update().await;

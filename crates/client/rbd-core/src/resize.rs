@@ -4,6 +4,7 @@ use crate::header::{Rbd, update_parent};
 use crate::state::{Access, Image};
 use crate::sync::{AT_ONCE, Boxed, GoOn, each};
 use crate::{names, object_map};
+use rados_core::op::Cmp;
 use rados_core::{Host, Op};
 use std::cell::Cell;
 use types::rbd::bitvector::BitVector;
@@ -15,18 +16,34 @@ const MAP_OBJECTS_MAX: u64 = 256_000_000;
 
 impl<R: Host> Image<R> {
     /// Changes the size, with the header of an encrypted image. EINVAL when it would shrink and must not.
+    /// An image without the exclusive lock does not shrink while another client writes it (EBUSY).
     pub async fn resize(
         &self,
         size: u64,
         may_shrink: bool,
         progress: impl Fn(u64, u64),
     ) -> Result<(), Errno> {
-        {
+        loop {
             let _alone = self.alone().await?;
-            if size < self.header().size && (!may_shrink || size < self.data_offset()) {
-                return Err(Errno::EINVAL);
+            if self.writes_unlocked() {
+                self.reload().await?;
+                if self.lacks_lock() {
+                    continue;
+                }
             }
-            self.change_size(size, &progress).await?;
+
+            if size < self.header().size {
+                if !may_shrink || size < self.data_offset() {
+                    return Err(Errno::EINVAL);
+                }
+                self.as_sole_writer(self.change_size(size, &progress)).await?;
+                break;
+            }
+
+            match self.change_size(size, &progress).await {
+                Err(Errno::ECANCELED) => self.0.stale.set(true),
+                grown => break grown?,
+            }
         }
 
         self.announce_to_writers().await
@@ -62,7 +79,8 @@ impl<R: Host> Image<R> {
         })
     }
 
-    /// Sets the size in the header and the map. Objects behind it must be gone.
+    /// Sets the size in the header and the map. Objects behind it must be gone. ECANCELED if another client
+    /// has changed the size meanwhile, which only the exclusive lock prevents.
     pub(crate) async fn set_size(&self, size: u64) -> Result<(), Errno> {
         let header = self.header();
         let objects = header.layout.objects(size);
@@ -70,8 +88,11 @@ impl<R: Host> Image<R> {
             self.resize_map(objects).await?;
         }
 
-        let op = self.guarded().rbd("set_size", |e| e.u64(size));
-        self.change_metadata(self.header_name(), op).await?;
+        let mut op = self.guarded();
+        if !self.is_owner() {
+            op = op.cmp_omap(b"size", Cmp::Eq, &header.size.to_le_bytes());
+        }
+        self.change_metadata(self.header_name(), op.rbd("set_size", |e| e.u64(size))).await?;
         if size < header.size {
             self.resize_map(objects).await?;
         }

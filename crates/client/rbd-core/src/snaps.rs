@@ -172,10 +172,11 @@ impl<R: Host> Image<R> {
         let header = self.header();
         let snap = &header.snap(id)?.info;
         match (snap.namespace.kind, snap.child_count) {
-            // A mirror snapshot has no such users.
-            (snap_ns::TRASH | snap_ns::MIRROR, 0) => return Ok(true),
+            (snap_ns::TRASH, 0) => return Ok(true),
             (snap_ns::TRASH, _) => return Err(Errno::EBUSY),
             (_, 0) if planted!(SnapshotSkipsTrash) => return Ok(true),
+            // In the trash, nothing would show that it has settings.
+            (snap_ns::MIRROR, _) => self.remove_mirror_settings(id).await?,
             _ => {}
         }
 
@@ -191,9 +192,7 @@ impl<R: Host> Image<R> {
     async fn release_snap(&self, id: SnapId) -> Result<(), Errno> {
         let _alone = self.alone_with_header().await?;
         let header = self.header();
-        if header.snap(id)?.info.namespace.kind == snap_ns::MIRROR {
-            self.remove_mirror_settings(id).await?;
-        }
+        header.snap(id)?;
         self.unsnap_map(id).await?;
 
         // The data pool may have been deleted.
@@ -390,7 +389,8 @@ impl<R: Host> Image<R> {
         Ok(clones)
     }
 
-    /// The image becomes as it was in a snapshot. EROFS while another client writes it.
+    /// The image becomes as it was in a snapshot. EROFS while another client has the exclusive lock, and
+    /// EBUSY while one writes an image without that feature.
     pub async fn snap_rollback(&self, name: &str, progress: impl Fn(u64, u64)) -> Result<(), Errno> {
         self.refresh().await?;
         if !self.is_read_only() && self.header().has(feature::EXCLUSIVE_LOCK) {
@@ -400,7 +400,7 @@ impl<R: Host> Image<R> {
         {
             let _alone = self.alone().await?;
             let id = self.header().user_snap(name)?.info.id;
-            self.rollback_alone(id, &progress).await?;
+            self.as_sole_writer(self.rollback_alone(id, &progress)).await?;
         }
 
         self.announce_to_writers().await
@@ -411,6 +411,8 @@ impl<R: Host> Image<R> {
         self.check_not_migrating()?;
         let header = self.header();
         let size = header.snap(id)?.info.image_size;
+        self.check_readable(id)?;
+        self.note_rollback().await?;
         if size != header.size {
             self.change_size(size, progress).await?;
         }
@@ -418,7 +420,7 @@ impl<R: Host> Image<R> {
         let all = header.layout.objects(size);
         let done = std::cell::Cell::new(0);
         let work = async |object| {
-            // Without the lock, another client can remove the snapshot meanwhile.
+            // Without the lock, one of Ceph's clients can remove the snapshot meanwhile.
             self.catch_up().await?;
             self.check_readable(id)?;
 

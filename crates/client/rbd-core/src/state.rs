@@ -11,7 +11,7 @@ use crate::notify::RequestId;
 use crate::settings::Settings;
 use crate::sync::{Flights, Gate, Signal};
 use rados_core::{Host, Pool, Watched};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
@@ -122,6 +122,7 @@ pub(crate) struct Inner<R: Host> {
     /// The header's version when it was last read to confirm a miss.
     pub confirmed_version: Cell<Option<u64>>,
     pub owner: Ownership,
+    pub writer: Writer,
     pub map: ObjectMap,
     /// Somebody said something about the lock, or the header.
     pub changed: Signal,
@@ -142,6 +143,24 @@ pub(crate) struct Lease {
     /// The watch was lost since the last renewal.
     pub has_missed: Cell<bool>,
     pub is_fenced: Cell<bool>,
+}
+
+/// This handle among the writers of an image without the exclusive lock (`writers.rs`).
+#[derive(Default)]
+pub(crate) struct Writer {
+    /// Random. It names the handle's entries.
+    pub id: OnceCell<u64>,
+    pub registration: Cell<Registration>,
+    pub has_claim: Cell<bool>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Registration {
+    #[default]
+    None,
+    /// The handle has its entry, but another client's claim may keep it from writing.
+    Waiting,
+    Active,
 }
 
 /// This client's part in the image's migration.
@@ -195,7 +214,10 @@ pub struct Ownership {
     pub(crate) keep: Cell<bool>,
     /// The program has taken the lock itself once, so a write does not ask for it.
     pub(crate) is_manual: Cell<bool>,
-    /// Taken while the lock is acquired or released, or its cookie changes.
+    /// Other clients may not have this one shrink the image (`defend.rs`).
+    pub(crate) refuses_shrink: Cell<bool>,
+    /// Taken while the lock is acquired or released, while its cookie changes, and while the handle registers
+    /// as a writer.
     pub(crate) acquiring: Gate,
     /// Holds the work of others. Its requester would repeat it if the lock went meanwhile.
     pub(crate) working: Gate,

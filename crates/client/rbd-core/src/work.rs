@@ -30,6 +30,9 @@ impl<R: Host> Image<R> {
         }
 
         match work {
+            Work::Resize { size, .. } if size < self.header().size && self.0.owner.refuses_shrink.get() => {
+                Err(Errno::EBUSY)
+            }
             Work::Resize { size, may_shrink } => self.resize(size, may_shrink, progress).await,
             Work::SnapCreate { name, namespace, flags } => {
                 self.snap_create_in(&name, &namespace, Quiesce::from_flags(flags)).await

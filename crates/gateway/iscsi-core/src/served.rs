@@ -136,6 +136,8 @@ impl<R: Host> Served<R> {
             is_trashed: Cell::new(false),
         });
 
+        let defender = image.clone();
+        pool.rados.spawn(async move { defender.defend().await });
         pool.rados.spawn(Served::follow_trash(Rc::downgrade(&served), image.clone()));
         pool.rados.spawn(Served::follow_size(Rc::downgrade(&served), image.size(), image, updates));
         Ok(served)

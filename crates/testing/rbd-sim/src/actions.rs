@@ -35,28 +35,12 @@ fn draw_snapshot(world: &World, image: &ImageModel, of_group: bool) -> Result<Rc
 }
 
 /// The blocks of an image go back to a snapshot.
-struct Rollback {
-    underway: Underway,
-    /// The zeros that it leaves if the image shrinks, or if the snapshot is removed meanwhile.
-    zeros: Underway,
-}
-
-impl Rollback {
-    fn begin(world: &Rc<World>, image: &ImageModel, snapshot: &SnapshotModel) -> Rollback {
-        let underway = Underway::begin(world);
-        for (register, stamps) in image.blocks.borrow_mut().iter_mut().zip(&*snapshot.content.borrow()) {
-            register.add(&underway.change, stamps.clone());
-        }
-        Rollback { underway, zeros: Underway::begin(world) }
+fn begin_rollback(world: &Rc<World>, image: &ImageModel, snapshot: &SnapshotModel) -> Underway {
+    let underway = Underway::begin(world);
+    for (register, stamps) in image.blocks.borrow_mut().iter_mut().zip(&*snapshot.content.borrow()) {
+        register.add(&underway.change, stamps.clone());
     }
-
-    fn end(self, image: &ImageModel, result: Result<(), Errno>) {
-        if !image.is_always_locked.get() {
-            image.fill(&self.zeros.change, 0..BLOCKS_MAX, 0);
-        } else if result.is_ok() {
-            self.underway.succeed();
-        }
-    }
+    underway
 }
 
 impl Handle {
@@ -73,9 +57,7 @@ impl Handle {
         self.model.fill(&underway.change, blocks..BLOCKS_MAX, 0);
 
         self.image.resize(blocks * BLOCK, true, |_, _| ()).await?;
-        if self.model.is_always_locked.get() {
-            underway.succeed();
-        }
+        underway.succeed();
         Ok(())
     }
 
@@ -88,8 +70,7 @@ impl Handle {
         self.world().trace(|| format!("  {} has made {name}", self.client));
         self.model.unfinished_snapshots.borrow_mut().remove(&name);
 
-        let snapshot = self.model.add_snapshot(name.clone(), None, start..=self.world().now.get());
-        snapshot.may_be_of_target.set(self.image.header().migration.is_some());
+        self.model.add_snapshot(name.clone(), None, start..=self.world().now.get());
         Ok(name)
     }
 
@@ -127,11 +108,11 @@ impl Handle {
 
     pub async fn rollback(&self) -> Result<(), Errno> {
         let snapshot = self.draw_snapshot()?;
-        let rollback = Rollback::begin(self.world(), &self.model, &snapshot);
+        let rollback = begin_rollback(self.world(), &self.model, &snapshot);
 
-        let result = self.image.snap_rollback(&snapshot.name, |_, _| ()).await;
-        rollback.end(&self.model, result);
-        result
+        self.image.snap_rollback(&snapshot.name, |_, _| ()).await?;
+        rollback.succeed();
+        Ok(())
     }
 
     pub async fn clone_snapshot(&self, all: &Model, format: u8) -> Result<(), Errno> {
@@ -163,7 +144,7 @@ impl Handle {
 
         // A mirrored image must keep its lock.
         if bits == feature::EXCLUSIVE_LOCK && !enables && !is_mirrored {
-            self.model.is_always_locked.set(false);
+            self.model.was_shared.set(true);
         }
         self.image.update_features(bits, enables).await
     }
@@ -206,7 +187,7 @@ pub(crate) async fn snapshot_group(client: &Client, all: &Model) -> Result<(), E
 
     for image in members {
         match parts.iter().find(|(member, _)| *member == image.name) {
-            Some((_, snap)) => drop(image.add_snapshot(name.clone(), Some(*snap), taken.clone())),
+            Some((_, snap)) => image.add_snapshot(name.clone(), Some(*snap), taken.clone()),
             None => client.world().fail(format!("the group's snapshot {name} lacks {}", image.name)),
         }
     }
@@ -231,14 +212,12 @@ async fn draw_group_snapshot(
 
 pub(crate) async fn roll_group_back(client: &Client, all: &Model) -> Result<(), Errno> {
     let (snapshot, parts) = draw_group_snapshot(client, all).await?;
-    let rollbacks: Vec<Rollback> =
-        parts.iter().map(|(image, part)| Rollback::begin(client.world(), image, part)).collect();
+    let rollbacks: Vec<Underway> =
+        parts.iter().map(|(image, part)| begin_rollback(client.world(), image, part)).collect();
 
-    let result = group::snap_rollback(&client.pool(SITES[0]), &snapshot, |_, _| ()).await;
-    for (rollback, (image, _)) in rollbacks.into_iter().zip(&parts) {
-        rollback.end(image, result);
-    }
-    result
+    group::snap_rollback(&client.pool(SITES[0]), &snapshot, |_, _| ()).await?;
+    rollbacks.into_iter().for_each(Underway::succeed);
+    Ok(())
 }
 
 pub(crate) async fn remove_group_snapshot(client: &Client, all: &Model) -> Result<(), Errno> {

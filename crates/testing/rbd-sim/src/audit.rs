@@ -48,15 +48,13 @@ async fn audit_image(client: &Client, image: &ImageModel) -> Result<(), String> 
     // Only the lock's owner goes by the object map.
     if opened.header().has(feature::EXCLUSIVE_LOCK) {
         opened.acquire().await.map_err(|errno| fail("cannot be locked", errno))?;
-        if check_bytes(client, image, &opened).await? != stamps && image.is_always_locked.get() {
+        if check_bytes(client, image, &opened).await? != stamps {
             return Err(format!("the object map of {} hides some of {stamps:?}", image.name));
         }
     }
     finish_removals(&opened).await.map_err(|errno| fail("keeps a removed snapshot", errno))?;
-    if image.is_always_locked.get() {
-        adopt_unfinished_snapshots(client, image, &opened);
-        check_diffs(client, &opened).await.map_err(|errno| fail("gives no differences", errno))?;
-    }
+    adopt_unfinished_snapshots(client, image, &opened);
+    check_diffs(client, &opened).await.map_err(|errno| fail("gives no differences", errno))?;
     opened.close().await.map_err(|errno| fail("does not close", errno))?;
 
     let snapshots = image.snapshots.borrow().clone();
@@ -69,13 +67,15 @@ async fn audit_image(client: &Client, image: &ImageModel) -> Result<(), String> 
     Ok(())
 }
 
-/// A snapshot whose creation has failed is absent, or has the bytes of its moment.
+/// A snapshot whose creation has failed is absent, or has the bytes of its moment. Without the lock, that
+/// moment comes when the writers learn of it, which its dead client has not told them.
 fn adopt_unfinished_snapshots(client: &Client, model: &ImageModel, image: &Image<Client>) {
     let world = client.world();
     for (name, start) in model.unfinished_snapshots.take() {
         if let Ok(snap) = image.header().user_snap(&name) {
             let age = world.utime().since(snap.info.timestamp).as_nanos() as u64;
-            model.add_snapshot(name, None, start..=world.now.get() - age);
+            let end = if model.was_shared.get() { world.now.get() } else { world.now.get() - age };
+            model.add_snapshot(name, None, start..=end);
         }
     }
 }

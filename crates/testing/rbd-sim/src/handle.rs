@@ -1,6 +1,7 @@
 //! [`Handle`]: an image that a client has open, with its reads and writes.
 
 use crate::client::Client;
+use crate::clock::SECOND;
 use crate::model::{BLOCK, BLOCKS_MAX, ImageModel, Model, SnapshotModel, block_of};
 use crate::register::Underway;
 use crate::world::World;
@@ -10,7 +11,11 @@ use rbd_core::sync::Slot;
 use rbd_core::{Image, Open, read};
 use std::ops::Range;
 use std::rc::Rc;
+use std::time::Duration;
 use types::Errno;
+
+/// A writer waits so long for the end of its fence.
+const PATIENCE: u64 = 60 * SECOND;
 
 pub(crate) struct Handle {
     pub client: Client,
@@ -48,8 +53,20 @@ impl Handle {
         })
     }
 
-    /// A new stamp goes into one block, since a write past another client's new end is cut off silently.
+    /// A client whose write has met a fence tries again when that has ended, as a guest would.
     pub async fn write(&mut self, all: &Model, zeros_permille: u64) -> Result<(), Errno> {
+        let result = self.write_once(all, zeros_permille).await;
+        let fence_left = self.world().fence_left(&self.client.addr());
+        if result != Err(Errno::ESHUTDOWN) || fence_left > PATIENCE {
+            return result;
+        }
+
+        self.client.sleep(Duration::from_nanos(fence_left + 2 * SECOND)).await;
+        self.write_once(all, zeros_permille).await
+    }
+
+    /// A new stamp goes into one block, since a write past another client's new end is cut off silently.
+    async fn write_once(&mut self, all: &Model, zeros_permille: u64) -> Result<(), Errno> {
         let block = self.draw_blocks().start;
         let stamp = if self.world().draw(|rng| rng.chance(zeros_permille)) { 0 } else { all.next_number() };
         let underway = self.begin_fill(block..block + 1, stamp);
@@ -69,11 +86,6 @@ impl Handle {
         let blocks = self.draw_blocks();
         let underway = self.begin_fill(blocks.clone(), 0);
         let result = self.image.discard(blocks.start * BLOCK, (blocks.end - blocks.start) * BLOCK, 0).await;
-
-        // The image may have shrunk meanwhile, so that the last blocks were left out.
-        if !self.model.is_always_locked.get() && blocks.end - blocks.start > 1 {
-            return result;
-        }
         self.end_write(underway, result)
     }
 
@@ -148,7 +160,6 @@ pub(crate) async fn read_snapshot(
     snapshot: &SnapshotModel,
 ) -> Result<(), Errno> {
     let client = &pool.rados;
-    let start = client.world().now.get();
     let snap = snapshot.id.is_none().then(|| snapshot.name.clone());
     // Every other client reads without a watch.
     let read_only = client.global_id().is_multiple_of(2);
@@ -158,7 +169,7 @@ pub(crate) async fn read_snapshot(
     let read = image.read(0, BLOCKS_MAX * BLOCK).await;
 
     if let Ok(bytes) = &read
-        && let Err(violation) = snapshot.check(model, start, bytes)
+        && let Err(violation) = snapshot.check(model, bytes)
     {
         client.world().fail(violation);
     }

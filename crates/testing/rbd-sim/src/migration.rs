@@ -14,13 +14,12 @@ pub(crate) async fn prepare(client: &Client, image: &ImageModel, is_mirrored: bo
     let flatten = client.world().draw(|rng| rng.chance(300));
     let mut how = Create { order, ..draw_create(client.world()) };
 
-    // The model knows less of an image without the lock, so few lose it.
-    if client.world().draw(|rng| rng.chance(30)) && !is_mirrored {
-        image.is_always_locked.set(false);
-    } else if image.is_always_locked.get() {
+    if is_mirrored {
         how.features |= feature::EXCLUSIVE_LOCK;
     }
-    image.has_migrated.set(true);
+    if how.features & feature::EXCLUSIVE_LOCK == 0 {
+        image.was_shared.set(true);
+    }
     migration::prepare(&pool, &image.name, &pool, "", &how, flatten).await.map_err(|e| e.errno)
 }
 
@@ -33,7 +32,6 @@ pub(crate) async fn commit(client: &Client, image: &ImageModel) -> Result<(), Er
 }
 
 pub(crate) async fn abort(client: &Client, image: &ImageModel) -> Result<(), Errno> {
-    image.was_aborted.set(true);
     migration::abort(&client.pool(image.site.get()), &image.name, |_, _| ()).await.map_err(|e| e.errno)
 }
 
@@ -56,11 +54,10 @@ pub(crate) async fn finish(
 
     let executed = execute(client, image).await;
     let Err(committed) = commit(client, image).await else { return Ok(()) };
-    image.was_aborted.set(true);
     let Err(aborted) = migration::abort(&pool, &image.name, |_, _| ()).await else { return Ok(()) };
 
-    // An abort would lose the target's own snapshots, so it asks to flatten their clones.
-    if aborted.reason.is_some_and(|reason| reason.contains("Flatten")) {
+    // Either way is refused if it would take a snapshot from its clones.
+    if committed == Errno::EBUSY || aborted.reason.is_some_and(|reason| reason.contains("Flatten")) {
         for clone in newer {
             // Most of these images have no parent.
             let _ = flatten(client, clone).await;

@@ -113,13 +113,14 @@ impl Mirrored {
         let pool = self.secondary(client);
         let id = directory::id_of(&pool, &self.image.name).await?;
         let snap = newest_whole(&pool, &id).await?;
+        // The snapshots of a promotion are not copies.
+        let is_copy = !self.is_split.get();
 
         let image = Image::open_id(&pool, &id, &Open { snap_id: Some(snap), ..Open::default() }).await?;
         let read = image.read(0, BLOCKS_MAX * BLOCK).await;
         image.close().await?;
 
-        // An older one may have been removed under its reader.
-        if newest_whole(&pool, &id).await? == snap && !self.is_split.get() {
+        if is_copy {
             self.check_copy(client, &read?);
         }
 
@@ -183,7 +184,7 @@ impl Mirrored {
 
         let mut content: Vec<_> = stamps_in(&bytes).into_iter().map(|stamp| [stamp].into()).collect();
         content.resize(BLOCKS_MAX as usize, [0].into());
-        images.push(ImageModel::new(name.clone(), pool.id, self.image.is_always_locked.get(), content));
+        images.push(ImageModel::new(name.clone(), pool.id, true, content));
         Ok(())
     }
 

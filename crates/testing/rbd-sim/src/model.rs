@@ -37,13 +37,10 @@ pub(crate) struct ImageModel {
     pub snapshots: RefCell<Vec<Rc<SnapshotModel>>>,
     /// Those whose creation is under way or has failed, and when it began.
     pub unfinished_snapshots: RefCell<BTreeMap<String, u64>>,
-    /// It has had the exclusive lock all its life, so a shrinking leaves no other client's write behind.
-    pub is_always_locked: Cell<bool>,
+    /// It may have lacked the exclusive lock at some time.
+    pub was_shared: Cell<bool>,
     /// Removals that were begun and not refused. While there are any, the image may lack its data.
     pub removals: Cell<u32>,
-    pub has_migrated: Cell<bool>,
-    /// Somebody has begun to abort one of its migrations.
-    pub was_aborted: Cell<bool>,
 }
 
 impl ImageModel {
@@ -63,10 +60,8 @@ impl ImageModel {
             blocks: RefCell::new(blocks),
             snapshots: RefCell::default(),
             unfinished_snapshots: RefCell::default(),
-            is_always_locked: Cell::new(has_lock),
+            was_shared: Cell::new(!has_lock),
             removals: Cell::new(0),
-            has_migrated: Cell::new(false),
-            was_aborted: Cell::new(false),
         })
     }
 
@@ -91,29 +86,20 @@ impl ImageModel {
     }
 
     /// Notes a snapshot that was taken in this time.
-    pub fn add_snapshot(
-        &self,
-        name: String,
-        id: Option<SnapId>,
-        taken: RangeInclusive<u64>,
-    ) -> Rc<SnapshotModel> {
+    pub fn add_snapshot(&self, name: String, id: Option<SnapId>, taken: RangeInclusive<u64>) {
         let content = self.blocks.borrow().iter().map(|register| register.allowed(&taken)).collect();
         let snapshot = Rc::new(SnapshotModel {
             name,
             id,
-            taken,
             content: RefCell::new(content),
             may_be_gone: Cell::new(false),
-            may_be_of_target: Cell::new(self.has_migrated.get()),
         });
 
-        self.snapshots.borrow_mut().push(snapshot.clone());
-        snapshot
+        self.snapshots.borrow_mut().push(snapshot);
     }
 
     pub fn may_lack(&self, snapshot: &SnapshotModel) -> bool {
-        let is_aborted = snapshot.may_be_of_target.get() && self.was_aborted.get();
-        snapshot.may_be_gone.get() || is_aborted || self.removals.get() > 0
+        snapshot.may_be_gone.get() || self.removals.get() > 0
     }
 }
 
@@ -121,28 +107,21 @@ pub(crate) struct SnapshotModel {
     pub name: String,
     /// Only of a group's snapshot, which has no name in the image.
     pub id: Option<SnapId>,
-    taken: RangeInclusive<u64>,
     pub content: RefCell<Vec<Stamps>>,
     /// Somebody has begun to remove it.
     pub may_be_gone: Cell<bool>,
-    /// The abort of a migration removes the snapshots that were taken of its target.
-    pub may_be_of_target: Cell<bool>,
 }
 
 impl SnapshotModel {
-    /// Judges a whole read that began at `start`. Later reads must find the same.
-    pub fn check(&self, image: &ImageModel, start: u64, bytes: &Bytes) -> Result<(), String> {
+    /// Judges a whole read. Later reads must find the same.
+    pub fn check(&self, image: &ImageModel, bytes: &Bytes) -> Result<(), String> {
         for (block, stamp) in stamps_in(bytes).into_iter().enumerate() {
             let allowed = &mut self.content.borrow_mut()[block];
             if !allowed.contains(&stamp) {
                 let name = format!("{}@{}", image.name, self.name);
                 return Err(format!("block {block} of {name} has {stamp}, and not one of {allowed:?}"));
             }
-
-            // Without the lock, a write that began before the snapshot may reach it afterwards.
-            if image.is_always_locked.get() || image.blocks.borrow()[block].settles_at(&self.taken) < start {
-                *allowed = [stamp].into();
-            }
+            *allowed = [stamp].into();
         }
         Ok(())
     }

@@ -72,11 +72,6 @@ impl Register {
         self.candidates(time).flat_map(|(_, stamps)| stamps.iter().copied()).collect()
     }
 
-    /// When the last of the changes ends that a snapshot in this time may have.
-    pub fn settles_at(&self, time: &RangeInclusive<u64>) -> u64 {
-        self.candidates(time).map(|(change, _)| change.ended.get()).max().unwrap_or(0)
-    }
-
     fn candidates(&self, time: &RangeInclusive<u64>) -> impl Iterator<Item = &(Rc<Change>, Stamps)> {
         let changes = self.0.iter().map(|(change, _)| change);
         let durable = changes.filter(|change| change.is_certain.get() && change.ended.get() <= *time.start());

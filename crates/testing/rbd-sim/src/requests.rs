@@ -94,8 +94,13 @@ impl World {
         monitor.fence_ends.get(&blocklist_name(addr)).copied()
     }
 
+    /// The time for which the address stays blocklisted.
+    pub(crate) fn fence_left(&self, addr: &EntityAddr) -> u64 {
+        self.fence_end(addr).map_or(0, |end| end.saturating_sub(self.now.get()))
+    }
+
     pub(crate) fn is_blocklisted(&self, addr: &EntityAddr) -> bool {
-        self.fence_end(addr).is_some_and(|end| end > self.now.get())
+        self.fence_left(addr) > 0
     }
 
     pub(crate) fn run_on_osd(&self, client: &Client, ask: Ask) -> Answer {

@@ -217,7 +217,7 @@ async fn remove_content<R: Host, P: GoOn>(
     let removed = async {
         let _operating = image.operate().await;
         image.remove_user_snaps(|_| is_claimed).await?;
-        image.remove_mirror_snaps(|_| true).await?;
+        image.remove_all_mirror_snaps().await?;
 
         // What follows cannot be undone, so all refusals come first.
         drop(image.alone_for_removal().await?);

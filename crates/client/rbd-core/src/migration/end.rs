@@ -4,7 +4,7 @@
 //! abort's in the target's record. From then on the other way is refused.
 
 use crate::directory::{self, TRASHED_BY_MIGRATION, ignore};
-use crate::header::Header;
+use crate::header::{Header, Snap};
 use crate::migration::clones::{hand_over_clones, move_clones, move_group};
 use crate::migration::pair::{Error, NOT_MIGRATING, Pair, Side, refuse};
 use crate::migration::spec::{ABORT_AFTER_EXECUTE, ABORT_REMOVING, Role, Spec, State};
@@ -16,7 +16,7 @@ use crate::sync::{AT_ONCE, each};
 use rados_core::{Host, Pool};
 use std::cell::Cell;
 use std::time::Duration;
-use types::rbd::protection;
+use types::rbd::{protection, snap_ns};
 use types::{Errno, SnapId};
 
 /// Ends a migration that was executed (EINVAL otherwise), and removes its source.
@@ -65,8 +65,8 @@ async fn remove_source<R: Host>(pair: &Pair<R>, progress: &impl Fn(u64, u64)) ->
     Ok(target.remove_spec().await?)
 }
 
-/// Takes a migration back, while nobody has the target open (EBUSY). The source gets the target's present
-/// bytes and size. Snapshots that were taken of the target are lost.
+/// Takes a migration back, while the target is closed and has no snapshots of its own (EBUSY). The source
+/// gets the target's present bytes and size.
 pub async fn abort<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, u64)) -> Result<(), Error> {
     if let Err(e) = Pair::find(pool, name).await {
         return if remove_bare_name(pool, name).await? { Ok(()) } else { Err(e) };
@@ -156,8 +156,10 @@ async fn empty_target<R: Host>(
 
         let is_usable = spec.state != State::Preparing;
         if is_usable {
-            let description = if spec.is_pending() { "" } else { ABORT_AFTER_EXECUTE };
-            pair.target.set_state(State::Aborting, description).await?;
+            if spec.state != State::Aborting {
+                let _alone = target.alone().await?;
+                target.as_sole_writer(begin_abort(pair, target, spec)).await?;
+            }
 
             // A client may have opened it since, and must end its writes.
             target.announce_to_all().await?;
@@ -180,6 +182,17 @@ async fn empty_target<R: Host>(
 
     let step = |done, all| progress(all + done, 2 * all);
     Ok(remove_content(target, largest_snap(source, spec), &step).await?)
+}
+
+/// Closes the target to writers, unless it has snapshots that the source lacks.
+async fn begin_abort<R: Host>(pair: &Pair<R>, target: &Image<R>, spec: &Spec) -> Result<(), Error> {
+    let is_own = |snap: &Snap| snap.info.id > spec.last_snap() && snap.info.namespace.kind != snap_ns::TRASH;
+    if target.header().snaps.values().any(is_own) {
+        return refuse(Errno::EBUSY, "an abort would lose the snapshots taken of the target. Remove them");
+    }
+
+    let description = if spec.is_pending() { "" } else { ABORT_AFTER_EXECUTE };
+    Ok(pair.target.set_state(State::Aborting, description).await?)
 }
 
 fn largest_snap<R: Host>(source: &Image<R>, spec: &Spec) -> u64 {

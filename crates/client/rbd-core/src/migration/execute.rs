@@ -82,7 +82,7 @@ impl<R: Host> Image<R> {
             }
 
             let needs_lock = self.header().has(feature::EXCLUSIVE_LOCK);
-            let done = match if needs_lock { self.acquire_if_free().await } else { Ok(()) } {
+            let done = match if needs_lock { self.acquire_if_free().await } else { self.register().await } {
                 Ok(()) => self.pull_all(progress).await,
                 // (EBUSY tells a lock by hand, whose holder takes no requests.)
                 Err(Errno::EROFS) if self.owner().await != Err(Errno::EBUSY) => {

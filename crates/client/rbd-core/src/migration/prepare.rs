@@ -143,6 +143,10 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
         let unused = async {
             source.check_unused(1).await?;
             image.reload().await?;
+            if image.has_other_writers() {
+                image.announce_to_all().await?;
+                image.reload().await?;
+            }
             check_source(&image, &target.pool, how, flatten).await
         };
         let unused = unused.await;

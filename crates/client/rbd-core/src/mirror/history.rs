@@ -1,12 +1,15 @@
 //! An image's mirror snapshots, and what those of two sites say of each other. Pure.
 
 use crate::header::{Header, input};
-use types::SnapId;
 use types::rbd::mirror::SnapState;
-use types::rbd::{MirrorNamespace, SnapNamespace, snap_ns};
+use types::rbd::{MirrorNamespace, SnapInfo, SnapNamespace, snap_ns};
+use types::{SnapId, Utime};
 
 /// Why an unforced promotion is refused.
 pub(super) const NOT_HANDED_OVER: &str = "the other site is primary, or its demotion has not arrived yet";
+
+/// The name of a [kept](super::kept) snapshot begins so.
+const KEPT: &str = ".mirror.kept.";
 
 /// A mirror snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,10 +58,30 @@ pub(super) fn namespace(fields: &MirrorNamespace) -> SnapNamespace {
     SnapNamespace { kind: snap_ns::MIRROR, rest: input(|e| e.put(fields)) }
 }
 
+/// The name of a snapshot that is kept from now on. `label` says what it was.
+pub(super) fn kept_name(now: Utime, id: SnapId, label: &str) -> String {
+    format!("{KEPT}{}.{}.{label}", now.sec, id.0)
+}
+
+/// Since when a snapshot is kept; `None` for any other.
+pub(super) fn kept_since(snap: &SnapInfo) -> Option<Utime> {
+    if snap.namespace.kind != snap_ns::MIRROR {
+        return None;
+    }
+    let (seconds, _) = snap.name.strip_prefix(KEPT)?.split_once('.')?;
+    seconds.parse().ok().map(Utime::from_secs)
+}
+
 impl Header {
-    /// Its mirror snapshots, oldest first.
+    /// Its mirror snapshots, oldest first. Those that a copy only keeps for a while are left out.
     pub fn mirror_snaps(&self) -> Vec<MirrorSnap> {
-        self.snaps.iter().filter_map(|(id, snap)| MirrorSnap::read(*id, &snap.info.namespace)).collect()
+        let current = self.snaps.values().filter(|snap| kept_since(&snap.info).is_none());
+        current.filter_map(|snap| MirrorSnap::read(snap.info.id, &snap.info.namespace)).collect()
+    }
+
+    /// The newest mirror snapshot whose data is complete.
+    pub fn last_complete_mirror_snap(&self) -> Option<SnapId> {
+        base(&self.mirror_snaps()).map(|snap| snap.id)
     }
 }
 

@@ -16,12 +16,12 @@ use crate::{holders, metadata, names};
 use rados_core::{Host, Op, Pool, fence};
 use std::time::Duration;
 use types::rbd::mirror::{ImageMode, ImageState, Mirror, PoolMode, SnapState};
-use types::rbd::{MirrorNamespace, SnapNamespace, feature};
+use types::rbd::{MirrorNamespace, SnapNamespace, feature, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
 /// A daemon that does not leave an image within so many seconds hangs on the lost site.
 const DAEMON_SECONDS: u32 = 15;
-/// Nothing fences a writer without the lock. Its late write could land in a snapshot that is copied already.
+/// Nothing fences Ceph's writers without the lock. A late write could land in a snapshot that is copied.
 pub const NEEDS_LOCK: &str = "a mirrored image needs the feature exclusive-lock";
 
 /// An image's mirroring, with its side.
@@ -82,7 +82,11 @@ async fn unlink_after<R: Host>(
         e.put(&snap);
         e.put(peer);
     });
-    ignore(Errno::ENOENT, pool.operate(names::header(id), op).await.map(drop))?;
+    match pool.operate(names::header(id), op).await {
+        // EINVAL: the snapshot is in the trash.
+        Ok(_) | Err(Errno::ENOENT | Errno::EINVAL) => {}
+        Err(e) => return Err(e),
+    }
     tell_all(pool, names::header(id), News::HeaderUpdated).await;
     Ok(())
 }
@@ -180,7 +184,14 @@ impl<R: Host> Image<R> {
     }
 
     /// Removes the mirror snapshots that `goes` picks, the newest first.
-    pub(crate) async fn remove_mirror_snaps(&self, goes: impl Fn(&MirrorSnap) -> bool) -> Result<(), Errno> {
+    pub(super) async fn remove_mirror_snaps(&self, goes: impl Fn(&MirrorSnap) -> bool) -> Result<(), Errno> {
+        // An interrupted removal has left these.
+        for (id, snap) in &self.header().snaps {
+            if snap.info.namespace.kind == snap_ns::TRASH && snap.info.child_count == 0 {
+                ignore(Errno::ENOENT, self.snap_remove(*id).await)?;
+            }
+        }
+
         for snap in self.header().mirror_snaps().iter().rev().filter(|snap| goes(snap)) {
             ignore(Errno::ENOENT, self.snap_remove(snap.id).await)?;
         }
@@ -229,7 +240,8 @@ impl<R: Host> Image<R> {
             }
         }
 
-        self.remove_mirror_snaps(goes).await
+        self.remove_mirror_snaps(goes).await?;
+        self.remove_expired_snaps().await
     }
 
     /// Lets peers copy the image, and takes its first mirror snapshot.
@@ -262,7 +274,7 @@ impl<R: Host> Image<R> {
         }
 
         // An image that comes back from the trash has traces of its former mirroring.
-        self.remove_mirror_snaps(|_| true).await?;
+        self.remove_all_mirror_snaps().await?;
         ignore(Errno::ENOENT, metadata::remove(pool, &self.header_name(), trash::AWAITS_REPLACEMENT).await)?;
 
         let mirror =
@@ -297,7 +309,7 @@ impl<R: Host> Image<R> {
         }
 
         pool::set_image(self.pool(), self.id(), &mirror, ImageState::Disabling).await?;
-        self.remove_mirror_snaps(|_| true).await?;
+        self.remove_all_mirror_snaps().await?;
         Ok(pool::remove_image(self.pool(), self.id(), &mirror).await?)
     }
 

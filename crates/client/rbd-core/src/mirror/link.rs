@@ -5,19 +5,19 @@
 use super::history::{self, MirrorSnap, Names, SplitBrain};
 use super::image::{set_non_primary, unlink, with};
 use super::pool::{self, JOURNALS};
-use super::resync;
 use super::settings::Settings;
 use super::transfer::Transfer;
 use super::trash::{self, Cause};
+use super::{kept, resync};
 use crate::directory::{self, Create, ignore};
 use crate::error::{Error, refuse};
-use crate::header::{Header, Rbd};
+use crate::header::{Header, Rbd, Snap};
 use crate::state::{Access, Image, Open};
 use crate::{names, overrides};
 use rados_core::{Host, Op, Pool};
 use serde_json::json;
 use types::rbd::mirror::{ImageState, Mirror, Replay, SiteStatus};
-use types::rbd::{Parent, feature, op_feature, protection};
+use types::rbd::{Parent, feature, op_feature, protection, snap_ns};
 use types::{Errno, PoolId, SnapId};
 
 const NO_PARENT: &str =
@@ -320,24 +320,24 @@ impl<R: Host> Link<R> {
     }
 
     /// Lets go of the snapshots at both sites that are older than the common one.
-    async fn tidy(
-        &self,
-        id: &str,
-        local: &[MirrorSnap],
-        original: &Original,
-        from: SnapId,
-    ) -> Result<(), Error> {
+    async fn tidy(&self, id: &str, header: &Header, original: &Original, from: SnapId) -> Result<(), Error> {
         let is_spent = |snap: &MirrorSnap| snap.id < from && snap.fields.peers.contains(&self.peer);
         for snap in original.header.mirror_snaps().into_iter().filter(is_spent) {
             unlink(&self.remote, &original.id, snap.id, &self.peer).await?;
         }
 
-        let Some(base) = history::base(local).filter(|base| !base.is_original() && base.id != local[0].id)
-        else {
+        let local = header.mirror_snaps();
+        let Some(base) = history::base(&local).filter(|base| !base.is_original()) else { return Ok(()) };
+        let is_left = |snap: &Snap| snap.info.namespace.kind == snap_ns::TRASH && snap.info.child_count == 0;
+        if base.id == local[0].id
+            && !header.snaps.values().any(is_left)
+            && kept::expired(&self.local, id, header).await?.is_empty()
+        {
             return Ok(());
-        };
-        let prune = async |copy: &Image<R>| Ok(copy.remove_mirror_snaps(|snap| snap.id < base.id).await?);
-        with(&self.local, id, replayer(local), prune).await
+        }
+
+        let prune = async |copy: &Image<R>| Ok(copy.prune_copy(base.id, &self.remote_uuid).await?);
+        with(&self.local, id, replayer(&local), prune).await
     }
 
     /// Does the next step for an image: a copy's making, a transfer, or its removal. `tell` hears the objects
@@ -394,8 +394,8 @@ impl<R: Host> Link<R> {
             (Err(SplitBrain), _) => return Ok(Some(not_primary)),
         };
 
-        if let (Some((id, ..)), Some(from)) = (&local, at.from) {
-            self.tidy(id, &snaps, &original, from.id).await?;
+        if let (Some((id, _, header)), Some(from)) = (&local, at.from) {
+            self.tidy(id, header, &original, from.id).await?;
         }
 
         let Some(target) = at.next else {

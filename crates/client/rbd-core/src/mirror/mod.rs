@@ -8,6 +8,7 @@
 mod handover;
 mod history;
 mod image;
+mod kept;
 mod link;
 pub mod pool;
 mod resync;

@@ -419,7 +419,7 @@ impl<R: Host> Transfer<'_, R> {
         copy.tell_update().await;
 
         // A promotion may come at any moment now.
-        copy.remove_mirror_snaps(|snap| snap.id < id).await?;
+        copy.prune_copy(id, self.remote_uuid).await?;
         self.forget().await?;
         match settings.snap_limit {
             Some(limit) => ignore(Errno::ERANGE, copy.set_snap_limit(Some(limit)).await),
@@ -435,7 +435,9 @@ impl<R: Host> Transfer<'_, R> {
         }
 
         let Some(mut progress) = self.begin(&settings).await? else { return Ok(false) };
-        self.copy.remove_user_snaps(|id| !progress.snaps.values().any(|local| *local == id.0)).await?;
+        let is_removed = |id: SnapId| !progress.snaps.values().any(|local| *local == id.0);
+        self.copy.keep_user_snaps(is_removed, self.remote_uuid).await?;
+        self.copy.remove_user_snaps(is_removed).await?;
         self.align_snaps(&settings, &progress.snaps).await?;
 
         loop {

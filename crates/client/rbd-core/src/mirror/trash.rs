@@ -4,6 +4,7 @@
 //! that a resync replaces may have unique writes. It also stays until its replacement is whole.
 
 use super::image::with;
+use super::kept::RETENTION;
 use super::{history, pool, resync};
 use crate::directory::{self, TRASHED_BY_MIRRORING, ignore};
 use crate::error::Error;
@@ -17,7 +18,6 @@ use types::rbd::mirror::Mirror;
 use types::rbd::{TrashImage, protection};
 use types::{Errno, SnapId};
 
-const RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The key of the metadata with the global id of the replacement that an image in the trash waits for.
 pub(super) const AWAITS_REPLACEMENT: &str = ".rbd_mirror_awaits";
 
@@ -64,7 +64,8 @@ pub(super) async fn discard<R: Host>(
     // Whoever restores it gets an ordinary image with its last whole state.
     let release = async |image: &Image<R>| {
         image.undo_transfer().await?;
-        image.remove_mirror_snaps(|_| true).await?;
+        image.reveal_kept_snaps().await?;
+        image.remove_all_mirror_snaps().await?;
         image.change_side(false).await?;
         image.tell_update().await;
         Ok(())

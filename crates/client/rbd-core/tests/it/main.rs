@@ -6,6 +6,7 @@ mod failover;
 mod fake_cluster;
 mod holders;
 mod interruptions;
+mod kept;
 mod migration;
 mod mirror;
 mod options;

@@ -144,6 +144,17 @@ impl Model {
         Image::open(&self.target_pool(cluster), self.new_name, &Open::default()).await.unwrap()
     }
 
+    /// Removes the snapshots that were taken of the target, as an abort demands.
+    async fn remove_later_snaps(&self, cluster: &FakeCluster) {
+        let image = self.open_target(cluster).await;
+        for rbd_core::Snap { info, .. } in image.snaps().await.unwrap() {
+            if !self.first_snaps.iter().any(|(name, _)| *name == info.name) {
+                image.snap_remove(info.id).await.unwrap();
+            }
+        }
+        image.close().await.unwrap();
+    }
+
     async fn take(&self, cluster: &FakeCluster, step: Step) -> Result<(), Error> {
         let from = cluster.pool();
         let to = self.target_pool(cluster);
@@ -305,6 +316,9 @@ fn a_target_is_like_its_source_while_it_is_written_and_copied() {
         });
 
         let last = if is_executed && !rng.one_in(3) { Step::Commit } else { Step::Abort };
+        if last == Step::Abort {
+            cluster.run(model.remove_later_snaps(&cluster));
+        }
         cluster.run(model.take(&cluster, last)).unwrap();
         cluster.trim();
 
@@ -333,6 +347,9 @@ fn crash_in(step: Step, seed: u64) {
             model.change(&image, &mut rng, is_executed).await;
             image.close().await.unwrap();
         }
+        if step == Step::Abort {
+            model.remove_later_snaps(&start).await;
+        }
     });
 
     for writes in (1..).step_by(testkit::stride(7)) {
@@ -348,6 +365,9 @@ fn crash_in(step: Step, seed: u64) {
             model.check_clones(&cluster).await;
             if step == Step::Execute {
                 model.check(&model.target_pool(&cluster), model.new_name).await;
+                if gives_up {
+                    model.remove_later_snaps(&cluster).await;
+                }
             }
 
             let steps: &[Step] = match step {
@@ -394,6 +414,30 @@ fn a_commit_can_be_repeated_wherever_its_client_died() {
 #[test]
 fn an_abort_can_be_repeated_wherever_its_client_died() {
     for_seeds(1, |seed| crash_in(Step::Abort, seed));
+}
+
+#[test]
+fn an_abort_waits_for_the_removal_of_the_targets_own_snapshots() {
+    for features in [feature::LAYERING, directory::DEFAULT_FEATURES] {
+        let cluster = FakeCluster::new(1);
+        let pool = cluster.pool();
+        let how = Create { order: 14, features, ..Create::default() };
+        cluster.run(async {
+            directory::create(&pool, "i", SIZE, &how).await.unwrap();
+            migration::prepare(&pool, "i", &pool, "", &how, false).await.unwrap();
+            let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
+            image.snap_create("later").await.unwrap();
+            image.close().await.unwrap();
+
+            let refused = migration::abort(&pool, "i", |_, _| ()).await;
+            assert_eq!(refused.map_err(Errno::from), Err(Errno::EBUSY));
+
+            let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
+            image.snap_remove(image.header().user_snap("later").unwrap().info.id).await.unwrap();
+            image.close().await.unwrap();
+            migration::abort(&pool, "i", |_, _| ()).await.unwrap();
+        });
+    }
 }
 
 #[test]
