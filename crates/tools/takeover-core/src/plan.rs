@@ -16,6 +16,13 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Takes `--forget-stopped-ranks`. Once it was given, it holds for the later commands too.
+    pub fn allow_forgetting_ranks(&mut self, is_given: bool) {
+        for fs in &mut self.file_systems {
+            fs.may_forget_ranks |= is_given;
+        }
+    }
+
     pub fn all_pools(&self) -> impl Iterator<Item = &PoolMove> {
         let of_file_systems = self.file_systems.iter();
         let of_file_systems = of_file_systems.flat_map(|fs| fs.data_pools.iter().chain([&fs.metadata_pool]));
@@ -102,4 +109,7 @@ pub struct FileSystemMove {
     pub metadata_pool: PoolMove,
     /// The default data pool comes first.
     pub data_pools: Vec<PoolMove>,
+    /// The operator has accepted that the monitors forget its stopped ranks.
+    #[serde(default)]
+    pub may_forget_ranks: bool,
 }

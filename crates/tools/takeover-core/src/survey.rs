@@ -152,6 +152,7 @@ fn plan(facts: &Facts<'_>, osds: Vec<NewOsd>) -> Plan {
         id: fs.id,
         metadata_pool: pool_move(fs.mdsmap.metadata_pool, PoolKind::FileSystem),
         data_pools: fs.mdsmap.data_pools.iter().map(|id| pool_move(*id, PoolKind::FileSystem)).collect(),
+        may_forget_ranks: false,
     });
     let mut plan =
         Plan { fsid: map.fsid.to_string(), osds, file_systems: file_systems.collect(), ..Plan::default() };

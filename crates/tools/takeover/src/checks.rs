@@ -31,6 +31,7 @@ pub async fn survey(
     cluster: &Cluster,
     hosts: &Hosts<'_>,
     mut osds: Vec<NewOsd>,
+    forgets_ranks: bool,
 ) -> anyhow::Result<(Plan, Vec<Finding>)> {
     if let Some(place) = claims(cluster).await?.into_values().next() {
         anyhow::bail!("a takeover of this cluster has begun in {place}: go on there");
@@ -61,7 +62,8 @@ pub async fn survey(
         allows_pool_deletion: allows_pool_deletion(cluster).await?,
         max_pgs_per_osd: monitors_option(cluster, "mon_max_pg_per_osd").await?[0].parse()?,
     };
-    let (plan, judged) = survey::judge(&facts, osds);
+    let (mut plan, judged) = survey::judge(&facts, osds);
+    plan.allow_forgetting_ranks(forgets_ranks);
     findings.extend(judged);
 
     let image_pools: Vec<i64> = plan.pools_of(PoolKind::Images).map(|pool| pool.old).collect();

@@ -54,6 +54,9 @@ enum Command {
         /// Shorten the stop: copy images that have clones after it, and reopen the clones before the commit
         #[arg(long)]
         parents_later: bool,
+        /// Also if a file system once had several ranks; never raise its max_mds afterwards
+        #[arg(long)]
+        forget_stopped_ranks: bool,
     },
     /// Delete the old pools, and replace Ceph's daemons; there is no way back from here
     Commit {
@@ -69,6 +72,9 @@ enum Command {
         /// Also if a client that was not stopped has changed objects in an old pool
         #[arg(long)]
         discard_late_writes: bool,
+        /// Also if a file system once had several ranks; never raise its max_mds afterwards
+        #[arg(long)]
+        forget_stopped_ranks: bool,
     },
     /// Show how far the takeover is, and what comes next
     Status,
@@ -82,6 +88,9 @@ struct StartArgs {
     /// Change nothing, and show the plan and what stands in its way
     #[arg(long)]
     dry_run: bool,
+    /// Also if a file system once had several ranks; never raise its max_mds afterwards
+    #[arg(long)]
+    forget_stopped_ranks: bool,
     #[command(flatten)]
     hosts: HostArgs,
 }
@@ -94,12 +103,14 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 
 async fn execute(args: Args, report: &mut Report) -> anyhow::Result<()> {
     let mut options = Options::default();
+    let mut forgets_ranks = false;
     let goal = match args.command {
         Command::Status => return report.status(&Journal::expect(&Folder::peek(&args.state))?),
         Command::Start(start_args) => {
             return start(&load_conf(&args.ceph)?, &args.state, start_args, report).await;
         }
-        Command::Switch { parents_later } => {
+        Command::Switch { parents_later, forget_stopped_ranks } => {
+            forgets_ranks = forget_stopped_ranks;
             options.copies_parents_later = parents_later;
             Goal::Switch
         }
@@ -108,7 +119,8 @@ async fn execute(args: Args, report: &mut Report) -> anyhow::Result<()> {
             options.discards_late_writes = discard_late_writes;
             Goal::Commit
         }
-        Command::RollBack { discard_late_writes } => {
+        Command::RollBack { discard_late_writes, forget_stopped_ranks } => {
+            forgets_ranks = forget_stopped_ranks;
             options.discards_late_writes = discard_late_writes;
             Goal::RollBack
         }
@@ -117,7 +129,8 @@ async fn execute(args: Args, report: &mut Report) -> anyhow::Result<()> {
     // A wrong path must not leave a new folder behind.
     Journal::expect(&Folder::peek(&args.state))?;
     let folder = Folder::lock(&args.state)?;
-    let journal = Journal::expect(&folder)?;
+    let mut journal = Journal::expect(&folder)?;
+    journal.plan.allow_forgetting_ranks(forgets_ranks);
     Run::new(&load_conf(&args.ceph)?, &folder, journal, options).reach(goal, report).await
 }
 
@@ -159,6 +172,7 @@ fn resumed(mut journal: Journal, args: StartArgs) -> anyhow::Result<Journal> {
         bail!("a takeover has begun with other OSDs: go on without --osd, or roll it back");
     }
 
+    journal.plan.allow_forgetting_ranks(args.forget_stopped_ranks);
     if args.hosts.username.is_some() {
         journal.hosts = args.hosts;
     }
@@ -177,7 +191,7 @@ async fn survey(
 
     let cluster = Cluster::connect(conf).await?;
     let hosts = Hosts { args: &args.hosts, conf, folder };
-    let (plan, findings) = checks::survey(&cluster, &hosts, args.osds).await?;
+    let (plan, findings) = checks::survey(&cluster, &hosts, args.osds, args.forget_stopped_ranks).await?;
     report.plan(&plan)?;
     report.findings(findings)?;
 

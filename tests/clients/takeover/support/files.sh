@@ -71,7 +71,7 @@ touch "$D/churning"
 files churn "$D/churning" >"$T/churn" &
 churn_pid=$!
 wait_until $((60 * PATIENCE)) "the client does not write" test -s "$T/churn"
-killed_again_and_again start "${NEW_OSDS[@]}"
+killed_again_and_again start --forget-stopped-ranks "${NEW_OSDS[@]}"
 expect_fail 1 "It is mounted.*user admin, host" takeover switch
 rm "$D/churning"
 wait $churn_pid

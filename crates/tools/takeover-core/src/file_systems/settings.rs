@@ -140,7 +140,7 @@ impl FileSystem {
     }
 
     /// What its map tells against a move.
-    pub fn findings(&self, name: &str) -> Vec<Finding> {
+    pub fn findings(&self, name: &str, may_forget_ranks: bool) -> Vec<Finding> {
         let map = &self.mdsmap;
         let subject = format!("file system {name}");
         let mut findings = Vec::new();
@@ -151,11 +151,11 @@ impl FileSystem {
                  until the other ranks have stopped."
             );
             findings.push(Finding::refusal(&subject, text));
-        } else if !map.stopped.is_empty() {
-            let text = "It once had several ranks, which the monitors forget in the move. Do not raise max_mds \
-                        afterwards, not even after a roll-back: a new rank would reuse the inode numbers of \
-                        the former one.";
-            findings.push(Finding::note(&subject, text));
+        } else if map.stopped.iter().any(|rank| *rank != 0) && !may_forget_ranks {
+            let text = "It once had several ranks, which the monitors forget in the move. If max_mds were \
+                        raised again, even after a roll-back, a new rank would reuse their inode numbers and \
+                        overwrite files. If you will never raise it, add --forget-stopped-ranks.";
+            findings.push(Finding::refusal(&subject, text));
         }
 
         if self.is_damaged() {

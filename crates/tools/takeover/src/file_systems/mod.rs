@@ -28,7 +28,7 @@ fn pools_of(fs: &FileSystemMove) -> impl Iterator<Item = &PoolMove> {
 pub async fn survey(cluster: &Cluster, fs: &FileSystemMove) -> anyhow::Result<Vec<Finding>> {
     let subject = format!("file system {}", fs.name);
     let present = fsmap::require(cluster, fs).await?;
-    let mut findings = present.findings(&fs.name);
+    let mut findings = present.findings(&fs.name, fs.may_forget_ranks);
     findings.extend(check_monitors(&cluster.mon_json(json!({"prefix": "get_command_descriptions"})).await?));
     for pool in pools_of(fs) {
         findings.extend(objects::survey(cluster, pool).await?);
@@ -189,7 +189,8 @@ impl<'a> Switch<'a> {
         let pools = [&[present.metadata_pool()], present.data_pools()].concat();
         ensure!(pools == planned, "it has the pools {pools:?}, but the takeover was planned for {planned:?}");
 
-        match present.findings(&self.fs.name).into_iter().find(Finding::is_refusal) {
+        match present.findings(&self.fs.name, self.fs.may_forget_ranks).into_iter().find(Finding::is_refusal)
+        {
             Some(refusal) => bail!("{}", refusal.text),
             None => Ok(()),
         }
