@@ -4,14 +4,16 @@ import errno
 import fcntl
 import os
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from harness.cluster import loligo
 from harness.file_system import DATA_POOL, FILE_SYSTEM, fail_over
+from harness.lockstep import paused
 from harness.process import refused
-from harness.wait import LIMIT_SECONDS, wait_for
+from harness.wait import LIMIT_SECONDS, wait_for, wait_until
 
 VERSIONS = {
     "1": ["a/.snap/one/moved", "a/.snap/one/dir/below", "a/.snap/one/linked", "a/.snap/one/deleted"],
@@ -128,3 +130,21 @@ def test_a_key_for_one_directory_keeps_to_its_quota(cluster, mounts, name, x, y)
             return error.errno
 
     wait_for("the quota to hold on another mount", add_file, errno.EDQUOT)
+
+
+def test_a_snapshot_returns_only_when_its_writers_have_heard_of_it(cluster, mounts, x, y):
+    with ThreadPoolExecutor() as pool, open(y / "file", "wb", buffering=0) as file:
+        file.write(b"before")
+        with paused(mounts.clients[y.parent].pid):
+            taken = pool.submit((x / ".snap/s").mkdir)
+
+            def waits():
+                assert not taken.done()
+                return "acknowledge a snapshot" in loligo("ceph tell", f"mds.{FILE_SYSTEM}:0", "ops")
+
+            wait_until("the MDS to wait for the writer", waits)
+
+        taken.result(LIMIT_SECONDS)
+        file.write(b", after")
+
+    assert (x / ".snap/s/file").read_text() == "before"

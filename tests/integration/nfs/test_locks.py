@@ -1,13 +1,17 @@
 """A client's lock outlasts failovers that go badly. The hosts `a` and `b` serve at two addresses of this machine."""
 
+import contextlib
+import fcntl
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import rados
 
 from harness.built import LOLIGO
 from harness.cluster import loligo
+from harness.file_system import Mounts
 from harness.lockstep import pause, resume
 from harness.nfs import CLUSTER, NfsCluster, make_files
 from harness.nfs4 import DENIED, OK, Client
@@ -123,3 +127,28 @@ def test_a_ganesha_that_thaws_cannot_empty_its_successors_list_of_clients(cluste
     kill(first.daemon.pid)
     kill(second.ganesha())
     check_lock_returns(holder, second)
+
+
+def test_a_client_of_cephfs_cannot_take_a_lock_before_it_is_reclaimed(cluster, background, tmp_path):
+    first = Host(cluster, background, "a")
+    holder = lock_holder(first)
+
+    with contextlib.closing(Mounts(tmp_path)) as mounts, open(mounts.mount("direct") / "one/file", "r+b") as file:
+        pause(first.daemon.pid)
+        kill(first.ganesha())
+        for session in json.loads(loligo("ceph tell mds.cephfs:0 session ls")):
+            if "uuid" in session["client_metadata"]:
+                loligo("ceph tell mds.cephfs:0 session evict", f"id={session['id']}")
+
+        with ThreadPoolExecutor() as pool:
+            attempt = pool.submit(fcntl.lockf, file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            check_lock_returns(holder, Host(cluster, background, "b"))
+
+            def has_ended():
+                holder.in_session()
+                return attempt.done()
+
+            wait_until("the end of the MDS's grace period", has_ended)
+        assert isinstance(attempt.exception(), BlockingIOError)
+
+    kill(first.daemon.pid)

@@ -171,7 +171,7 @@ pub struct InodeRare {
     pub newer_flags: u8,
     /// It has the xattr `encryption.ctx`.
     pub fscrypt: bool,
-    /// No longer used.
+    /// Stock no longer uses it. In a directory, our MDS records the version of the only fragment here.
     pub file_data_version: u64,
     /// Its version at the last scrub.
     pub last_scrub_version: u64,

@@ -18,6 +18,10 @@ pub(crate) enum Blocked {
     Caps(Ino),
     /// A file lock that this client holds.
     FileLock(Ino, ClientId),
+    /// The end of the time in which the clients of a failed NFS gateway reclaim their locks.
+    LockGrace,
+    /// This writer's acknowledgment of a snapshot.
+    SnapAck(ClientId),
     /// The cache is above its limit with this client's caps. It lasts until the next tick.
     Recall,
     /// The client's session is full of replies, behind an older request. It lasts until the next tick.

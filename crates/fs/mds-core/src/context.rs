@@ -3,7 +3,7 @@
 //! A handler has two phases. First it looks things up, names what it reads and writes, and calls
 //! [`Context::acquire`]. Any of that may end it with [`Blocked`], and it then runs again from the start.
 //! After that it changes everything in one transaction, and cannot stop any more. So there are no locks
-//! between requests, and no deadlocks.
+//! between requests, and no deadlocks. Only mksnap waits after its transaction, and has a second handler.
 
 use crate::blocked::{Blocked, Stop};
 use crate::caps::Claim;
@@ -90,7 +90,7 @@ impl<'a> Context<'a> {
 
     /// The reply shows this, so it waits for other clients' changes of it.
     pub fn show(&mut self, subject: Subject) {
-        self.footprint.needed = self.footprint.needed.max(self.state.undurable.needed(subject, self.client));
+        self.reply_after(self.state.undurable.needed(subject, self.client));
     }
 
     fn claim(&mut self, ino: Ino, claim: Claim, written: Caps) {
@@ -207,11 +207,22 @@ impl<'a> Context<'a> {
     }
 
     /// Succeeds when every inode with caps is in the cache, as a new realm needs to find its members, and the
-    /// reconnected clients have been sent their realms.
-    pub fn rejoined(&self) -> Result<(), Blocked> {
+    /// writers below `dir` know all snapshots.
+    pub fn await_realms(&self, dir: Ino) -> Result<(), Blocked> {
+        if self.replay {
+            return Ok(());
+        }
+
         let recovery = &self.state.recovery;
-        let has_rejoined = recovery.unloaded.is_empty() && recovery.outdated.is_empty();
-        if has_rejoined || self.replay { Ok(()) } else { Err(Blocked::Rejoin) }
+        if !recovery.unloaded.is_empty() || !recovery.outdated.is_empty() {
+            return Err(Blocked::Rejoin);
+        }
+        self.state.uninformed_writer(dir).map_or(Ok(()), |writer| Err(Blocked::SnapAck(writer)))
+    }
+
+    /// The reply waits until the journal is durable up to this event.
+    pub fn reply_after(&mut self, seq: Seq) {
+        self.footprint.needed = self.footprint.needed.max(seq);
     }
 
     /// The time of the request's changes: its client's, so that a replay gives the same.

@@ -2,6 +2,7 @@
 
 use crate::blocked::Waiter;
 use crate::session::Status;
+use crate::snap_acks::SNAP_ACK;
 use crate::state::State;
 use denc::DencError;
 use fs_types::client::{MClientRequest, MClientSession, RequestFlags, SessionOp};
@@ -92,7 +93,11 @@ impl State {
 
                 // They are about the caps as the last daemon numbered them.
                 request.releases.clear();
-                if !is_replay && self.completed(client, tid).is_none() {
+
+                // The answer to a mksnap waits until the writers have been sent their realms.
+                let can_be_answered =
+                    self.completed(client, tid).is_some() && !self.has_taken_snapshot(client, tid, &request);
+                if !is_replay && !can_be_answered {
                     *message = Message::new(&request, denc::Features::ALL).with_tid(tid);
                     return Ok(Outcome::Later);
                 }
@@ -128,6 +133,8 @@ impl State {
             _ if self.sessions.status(client) != Some(Status::Open) => self.dismiss(id),
             _ => {
                 if self.bind(id) {
+                    self.resend_snapshots(client);
+
                     // Revocations may have been lost with its last connection.
                     self.caps
                         .of(client)
@@ -151,6 +158,9 @@ impl State {
             SessionOp::RequestRenewCaps => {
                 self.renew_session(client, message);
                 self.expire_snap_flushes(client);
+            }
+            SessionOp::FlushMsgAck if message.seq & SNAP_ACK != 0 => {
+                self.snap_ack_arrived(client, message.seq)
             }
             SessionOp::FlushMsgAck => self.snap_flushes_ended(client, Ino(message.seq)),
             SessionOp::RequestClose => self.close_session(client),

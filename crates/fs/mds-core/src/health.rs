@@ -150,7 +150,8 @@ impl State {
         let seconds = self.settings.complaint_time.as_secs();
 
         // A wait for a file lock may last as long as its holder likes, and a pause until it expires.
-        let is_meant = |blocked| matches!(blocked, Some(Blocked::FileLock(..) | Blocked::Quiesce));
+        let is_meant =
+            |blocked| matches!(blocked, Some(Blocked::FileLock(..) | Blocked::LockGrace | Blocked::Quiesce));
         let waiting = self.requests.waiting.values().filter(|request| !is_meant(request.blocked));
         let mut slow = waiting.filter(|request| now.since(request.arrived) > limit);
         if let Some(oldest) = slow.next() {
@@ -186,6 +187,8 @@ impl State {
             Some(Blocked::FileLock(ino, holder)) => {
                 format!("waiting for a lock of {holder} on {}", self.describe(ino))
             }
+            Some(Blocked::LockGrace) => "waiting for NFS clients to reclaim their locks".into(),
+            Some(Blocked::SnapAck(writer)) => format!("waiting for {writer} to acknowledge a snapshot"),
             Some(Blocked::Recall) => "waiting for its client to give caps back".into(),
             Some(Blocked::OldestRequest) => "waiting for an older request of its client".into(),
             Some(Blocked::OsdMap(epoch)) => format!("waiting for OSD map {}", epoch.0),

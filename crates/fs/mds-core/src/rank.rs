@@ -205,6 +205,8 @@ impl Rank {
             self.last_sweep = now;
             state.activity.expire(now);
             state.enforce_timeouts();
+            state.expire_snap_acks();
+            state.expire_lock_graces();
             state.release_abandoned_strays();
             state.close_lingering();
             state.recall();

@@ -343,8 +343,8 @@ impl State {
         }
     }
 
-    /// Goes ahead of a reply that comes before [`State::reconnect_realms`]. A client that a reply moves into
-    /// another realm would flush nothing for the snapshots there.
+    /// Goes ahead of a reply or a cap message that comes before [`State::reconnect_realms`]. The client would
+    /// otherwise write into the snapshots that it has not heard of, or flush nothing for them.
     pub(crate) fn reconnect_realm_of(&mut self, ino: Ino, client: ClientId) {
         let is_outdated = self.recovery.outdated.contains(&client) && self.caps.get(ino, client).is_some();
         if is_outdated && !self.store.snap_context(ino).snaps.is_empty() {

@@ -5,6 +5,7 @@
 
 use crate::blocked::{Blocked, Waiter};
 use crate::caps::{Cap, LEASE_TIME};
+use crate::lock_grace::stored_grace;
 use crate::session::{Session, Status};
 use crate::state::State;
 use fs_types::client::{CapOp, CapPeer, MClientCaps, MClientReconnect};
@@ -26,6 +27,11 @@ impl State {
     /// The store is open: it has the sessions of the last daemon.
     pub(crate) fn restore_sessions(&mut self) {
         for (client, record) in self.store.sessions() {
+            if let Some(grace) = stored_grace(record) {
+                self.lock_graces.insert(client, grace);
+                continue;
+            }
+
             self.sessions.insert(client, Session::new(record, Status::Reconnecting, self.now));
             self.recovery.awaited.insert(client);
         }
@@ -125,6 +131,11 @@ impl State {
         self.sessions.restart_timeouts(self.now);
         self.caps.restart_timeouts(self.now);
         self.recovery.since = self.now;
+        for client in self.sessions.select(|_, session| session.status == Status::Open) {
+            if let Some(session) = self.sessions.get_mut(client) {
+                session.is_recovering = false;
+            }
+        }
 
         // Linux repeats flushes for bits that it has given back. Nobody may get those before they are
         // applied.
@@ -205,6 +216,9 @@ impl State {
             self.recovery.is_done = true;
             for client in std::mem::take(&mut self.recovery.outdated) {
                 self.reconnect_realms(client);
+            }
+            if !self.store.snap_table().snaps.is_empty() {
+                self.request_snap_acks(Ino::ROOT);
             }
             self.waiters.wake(Blocked::Rejoin);
             self.store.scan_strays();

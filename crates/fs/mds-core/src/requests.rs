@@ -153,7 +153,9 @@ impl State {
     }
 
     fn run(&mut self, number: u64, mut request: Request) {
-        if let Some(created) = self.completed(request.client, request.tid) {
+        let has_snapshot =
+            !request.is_replay && self.has_taken_snapshot(request.client, request.tid, &request.message);
+        if !has_snapshot && let Some(created) = self.completed(request.client, request.tid) {
             return self.answer_again(number, request, created);
         }
 
@@ -163,6 +165,7 @@ impl State {
 
         let mut cx = Context::new(self, request.client, request.tid, request.is_replay);
         let outcome = match backpressure {
+            _ if has_snapshot => ops::finish_mksnap(&mut cx, &request.message),
             Some(blocked) => Err(blocked.into()),
             None => ops::handle(&mut cx, &request.message),
         };
@@ -175,7 +178,8 @@ impl State {
             }
             Err(Stop::Blocked(blocked)) => {
                 let footprint = cx.footprint;
-                assert!(!footprint.has_committed, "a handler stopped after its transaction");
+                let may_stop = !footprint.has_committed || matches!(request.message.op, Op::Mksnap);
+                assert!(may_stop, "a handler stopped after its transaction");
                 if let Some(name) = &footprint.resume_after {
                     request.message.path2.path = name.clone();
                     self.unpin_all(&std::mem::take(&mut request.pinned));

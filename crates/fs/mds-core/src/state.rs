@@ -103,6 +103,23 @@ pub(crate) struct Recovery {
     pub is_done: bool,
 }
 
+/// The time in which the clients of a failed NFS gateway may reclaim their locks.
+#[derive(Debug)]
+pub(crate) struct LockGrace {
+    /// The name of the gateway's key.
+    pub key_name: Vec<u8>,
+    pub scope: GraceScope,
+    pub seconds_left: u32,
+}
+
+/// The files on which a gateway may have held locks.
+#[derive(Debug)]
+pub(crate) enum GraceScope {
+    Files(BTreeSet<Ino>),
+    /// A directory's path, with a slash at its end.
+    Below(Vec<u8>),
+}
+
 pub(crate) struct State {
     pub now: Utime,
     pub settings: Settings,
@@ -113,6 +130,8 @@ pub(crate) struct State {
     pub store: Store,
     pub namespace: Namespace,
     pub locks: FileLocks,
+    /// By the session that has failed.
+    pub lock_graces: BTreeMap<ClientId, LockGrace>,
     pub connections: BTreeMap<u64, Connection>,
     pub sessions: Sessions,
     pub caps: CapTable,
@@ -159,6 +178,7 @@ impl State {
             store,
             namespace: Namespace::default(),
             locks: FileLocks::default(),
+            lock_graces: BTreeMap::new(),
             connections: BTreeMap::new(),
             sessions: Sessions::default(),
             caps: CapTable::default(),

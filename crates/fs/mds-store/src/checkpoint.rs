@@ -65,6 +65,7 @@ impl Store {
         if let Some(boundary) = self.checkpoint.boundary
             && self.write_before(boundary)
             && self.writes_in_flight() == 0
+            && self.purge.lost_creates_end.is_none()
         {
             self.checkpoint.boundary = None;
             let journal = &mut self.journal;
@@ -184,9 +185,11 @@ impl Store {
             }
 
             let mut op = Op::write().create(false);
-            let header = unwritten.peek().is_none();
-            if header {
-                op = op.omap_set_header(encoded(&self.cache.fragment_mut(at.ino, at.frag.first()).fnode));
+            let mut header_version = None;
+            if unwritten.peek().is_none() {
+                let fnode = &self.cache.fragment_mut(at.ino, at.frag.first()).fnode;
+                header_version = Some(fnode.version);
+                op = op.omap_set_header(encoded(fnode));
             }
 
             if !set.is_empty() {
@@ -197,9 +200,9 @@ impl Store {
                 op = op.omap_remove(&removed);
             }
 
-            let commit = Commit::Fragment { at, keys, header, seq: self.io.last };
+            let commit = Commit::Fragment { at, keys, header_version, seq: self.io.last };
             self.write(commit, self.metadata_object(at.object()), op);
-            if header {
+            if header_version.is_some() {
                 return;
             }
         }
@@ -254,13 +257,16 @@ impl Store {
 
     pub(crate) fn committed(&mut self, commit: Commit, result: Result<(), Errno>) -> Result<(), Errno> {
         match commit {
-            Commit::Fragment { at, keys, header, seq } => {
+            Commit::Fragment { at, keys, header_version, seq } => {
                 result?;
                 self.checkpoint.writes -= 1;
                 self.checkpoint.names -= keys.len();
                 self.cache.names_stored(at.ino, &keys, seq);
-                if header {
+                if let Some(version) = header_version
+                    && self.cache.fragment(at).is_some()
+                {
                     self.cache.header_stored(at, seq);
+                    self.cache.fragment_mut(at.ino, at.frag.first()).stored_version = version;
                 }
             }
             Commit::Backtrace { ino, seq } => self.backtrace_written(ino, Some(seq), result),

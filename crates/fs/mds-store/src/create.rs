@@ -59,7 +59,7 @@ impl Store {
         store
     }
 
-    fn create_tables(&mut self, last_snap: SnapId) {
+    pub(crate) fn create_tables(&mut self, last_snap: SnapId) {
         let tables = &mut self.tables;
         tables.inos.state.free.insert_range(Ino::FIRST_ALLOCATED.0, Ino::FIRST_ALLOCATED.0);
         tables.snaps.state = SnapState {

@@ -14,7 +14,7 @@ const ENTRIES_MAX: usize = 10_000;
 pub enum DamageKind {
     /// One name in the directory `ino`. The others can be used.
     Dentry,
-    /// A fragment's object is missing, or its header is broken.
+    /// A fragment's object is missing or has gone back to an older version, or its header is broken.
     Fragment,
     /// An inode's backtrace is missing or names another location.
     Backtrace,

@@ -117,6 +117,8 @@ pub(crate) struct Fragment {
     pub old_names: u64,
     /// Its object is known to exist.
     pub stored: bool,
+    /// The version of the header that this store last read or wrote.
+    pub stored_version: u64,
 }
 
 impl Fragment {
@@ -264,6 +266,7 @@ impl Directory {
             misses: 0,
             old_names: 0,
             stored: false,
+            stored_version: 0,
         };
 
         self.fragments.reserve_exact(1);

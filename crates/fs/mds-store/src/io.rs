@@ -43,7 +43,8 @@ pub(crate) enum Commit {
     Fragment {
         at: DirFrag,
         keys: Vec<Key>,
-        header: bool,
+        /// Only the last write of a fragment has its header.
+        header_version: Option<u64>,
         seq: Seq,
     },
     Backtrace {

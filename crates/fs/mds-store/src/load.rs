@@ -7,6 +7,7 @@ use crate::damage::DamageKind;
 use crate::directory::{Key, Link};
 use crate::io::{Purpose, request};
 use crate::output::{Miss, Seq, Wait};
+use crate::stale_fragments::is_outdated;
 use crate::state::{Load, Phase, Scope, Store};
 use bytes::Bytes;
 use fs_types::stored::{Dentry, Linkage, dentry_key, parse_dentry_key};
@@ -70,7 +71,8 @@ impl Store {
         };
         self.io.send(Purpose::Load(wait), request(self.metadata_object(at.object()), op));
 
-        let load = Load { at, scope, header: Bytes::new(), values: Vec::new() };
+        let min_version = self.min_stored_version(at);
+        let load = Load { at, scope, min_version, header: Bytes::new(), values: Vec::new() };
         self.cache.directory_mut(at.ino).loading.push(load.hashes());
         self.loads.index.insert(index_key, wait);
         self.loads.running.insert(wait, load);
@@ -129,6 +131,7 @@ impl Store {
         let known = self.cache.fragment(at).is_some();
         let fragment = self.cache.fragment_mut(at.ino, at.frag.first());
         fragment.stored = true;
+        fragment.stored_version = fragment.stored_version.max(fnode.version);
 
         if !known {
             fragment.fnode = fnode;
@@ -139,8 +142,13 @@ impl Store {
     }
 
     fn take_load(&mut self, load: Load, read: Result<(), Errno>) {
-        let Load { at, scope, header, mut values } = load;
+        let Load { at, scope, min_version, header, mut values } = load;
         match denc::from_bytes::<Fnode>(&header) {
+            Ok(fnode) if read.is_ok() && is_outdated(&fnode, min_version) => {
+                self.loads.damaged.insert(at);
+                self.loads.outdated.insert(at);
+                return self.report(DamageKind::Fragment, at, b"");
+            }
             Ok(fnode) if read.is_ok() => self.take_header(at, fnode),
             // A replay may bring a name that its writer dropped without an event, before a split. Its
             // eviction makes the new fragment look incomplete, although that has no object yet.

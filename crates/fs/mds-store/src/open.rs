@@ -286,6 +286,7 @@ impl Store {
             self.recover_snap_changes();
             self.resume_truncations();
             self.purge_delegated();
+            self.recover_lost_creates();
             self.propagate_stats();
             self.output(Output::Opened);
         }

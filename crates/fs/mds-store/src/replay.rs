@@ -79,10 +79,7 @@ impl Store {
                 self.tables.reset();
                 self.scrub.wants_number_check = true;
             }
-            Event::NoOp(no_op) => {
-                self.replay_tables(&no_op.padding)?;
-                self.replay_overtaking(&no_op.padding)?;
-            }
+            Event::NoOp(no_op) => self.replay_padding(&no_op.padding)?,
             Event::TableServer(_) | Event::SubtreeMapTest(_) => {}
             Event::Segment(_) | Event::Lid(_) => {}
             Event::Other { code, .. } if EVENTS_OF_PEERS.contains(&code) => return Err(several_ranks()),
@@ -94,6 +91,13 @@ impl Store {
         }
 
         Ok(())
+    }
+
+    /// Our own records are the padding of `NoOp` events. Each begins with a text that names its kind.
+    pub(crate) fn replay_padding(&mut self, padding: &[u8]) -> Result<(), Failure> {
+        self.replay_tables(padding)?;
+        self.replay_overtaking(padding)?;
+        self.replay_lost_creates(padding)
     }
 
     pub(crate) fn replay_blob(&mut self, blob: MetaBlob, seq: Seq) -> Result<(), Failure> {

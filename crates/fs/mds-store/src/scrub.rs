@@ -99,6 +99,7 @@ impl Store {
     pub fn forget_damage(&mut self, id: u64) -> bool {
         let Some(Damage { kind, ino, frag, name, .. }) = self.damage.remove(id) else { return false };
         self.loads.damaged.remove(&DirFrag { ino, frag });
+        self.loads.outdated.remove(&DirFrag { ino, frag });
         if kind == DamageKind::Dentry {
             let damaged =
                 self.cache.names(ino, frag).filter(|(_, d)| d.link == Link::Damaged && *d.name == *name);
@@ -182,6 +183,9 @@ impl Store {
             let loaded = self.load_fragment(dir, hash);
             if let Err(Miss::Wait(_)) = loaded {
                 return;
+            }
+            if matches!(walk.kind, WalkKind::Scrub { repair: true, .. }) && self.accept_outdated(at) {
+                continue;
             }
 
             walk.stack.pop();

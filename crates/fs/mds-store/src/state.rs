@@ -99,6 +99,15 @@ pub(crate) struct Replay {
     pub snap_table_failure: Option<Failure>,
     /// The objects of the tables that a copy has corrected.
     pub stale_tables: BTreeSet<&'static str>,
+    /// Those that may not have reached the purge queue.
+    pub lost_creates: Vec<LostCreates>,
+}
+
+/// `lost_creates.rs`: the unused numbers of a closed session, and where its client may have written them.
+#[derive(Default)]
+pub(crate) struct LostCreates {
+    pub numbers: IntervalSet,
+    pub locations: Vec<Bytes>,
 }
 
 /// A replayed name that only snapshots see.
@@ -145,6 +154,8 @@ pub(crate) enum Scope {
 pub(crate) struct Load {
     pub at: DirFrag,
     pub scope: Scope,
+    /// A header with a lower version has gone back.
+    pub min_version: u64,
     pub header: Bytes,
     /// Keys and values of the pages so far. They enter the cache together.
     pub values: Vec<(Bytes, Bytes)>,
@@ -160,6 +171,8 @@ pub(crate) struct Loads {
     pub expected_bytes: BTreeMap<Wait, u64>,
     /// Fragments whose object cannot be read.
     pub damaged: BTreeSet<DirFrag>,
+    /// Those of them whose object has gone back to an older version.
+    pub outdated: BTreeSet<DirFrag>,
 }
 
 /// The search for an inode by its number.
@@ -275,6 +288,8 @@ pub(crate) struct Purge {
     pub running: BTreeSet<u64>,
     /// Refused items whose copies at the queue's tail are not durable: the copy's end, and the old position.
     pub requeued: VecDeque<(u64, u64)>,
+    /// Where the items of lost creates end. The journal is not trimmed until they are durable.
+    pub lost_creates_end: Option<u64>,
     pub in_flight: usize,
 }
 
@@ -350,6 +365,7 @@ impl Store {
                 emptying: BTreeSet::new(),
                 running: BTreeSet::new(),
                 requeued: VecDeque::new(),
+                lost_creates_end: None,
                 in_flight: 0,
             },
             scrub: Scrub::default(),

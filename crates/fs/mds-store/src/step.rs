@@ -109,6 +109,7 @@ impl Store {
         self.step_jobs();
         self.step_walks();
         self.step_splits();
+        self.step_lost_creates();
         self.step_checkpoint();
         self.step_purge()?;
         self.step_journal();

@@ -534,7 +534,8 @@ impl<'a> Txn<'a> {
     fn mark_dirty(&mut self, seq: Seq) -> Vec<Ino> {
         let cache = &mut self.store.cache;
         let mut bases = Vec::new();
-        for (ino, pool_before) in std::mem::take(&mut self.inodes) {
+        let inodes = std::mem::take(&mut self.inodes);
+        for (&ino, &pool_before) in &inodes {
             let node = cache.cached(ino);
             let dir = node.parent;
             let key = node.key(SnapId::HEAD);
@@ -577,6 +578,10 @@ impl<'a> Txn<'a> {
         for at in self.headers.keys() {
             let fnode = &mut cache.dirty_fragment(at.ino, at.frag.first(), seq).fnode;
             fnode.version = fnode.version.wrapping_add(1);
+            let version = fnode.version;
+            if inodes.contains_key(&at.ino) {
+                cache.record_fragment_version(*at, version);
+            }
         }
 
         bases

@@ -2,6 +2,7 @@
 //!
 //! Ring 4. It keeps nothing on its host but its key.
 
+pub mod clock;
 mod manager;
 pub mod options;
 mod run;

@@ -7,6 +7,7 @@
 //! There are two messengers with the same addresses, since a messenger has one name. Clients need the rank in
 //! it. OSDs recognize a repeated request by name and number, so they need one that no other daemon ever has.
 
+use crate::clock::Clock;
 use crate::manager::Reporter;
 use crate::options;
 use anyhow::Context;
@@ -34,6 +35,9 @@ use types::{AddrVec, EntityName, EntityType, Errno};
 
 /// A client whose network is out for so long finds its connection as it was.
 const CONNECTION_KEEP: Duration = Duration::from_secs(3600);
+/// A connection to an OSD that takes no bytes for so long fails, by which the daemon learns that it is cut
+/// off.
+const UNDELIVERED_MAX: Duration = Duration::from_secs(30);
 /// The longest that a client's acknowledgment or keepalive waits for its next request.
 const ACK_READ_DELAY: Duration = Duration::from_millis(100);
 /// Clients' messages that a paused daemon holds. Then it stops reading.
@@ -49,6 +53,7 @@ type Reply = Box<dyn FnOnce(command::Answer)>;
 pub struct Shell {
     process: Process,
     daemon: RefCell<Daemon>,
+    clock: RefCell<Clock>,
     /// Empty between events; its allocation is reused.
     effects: Cell<Vec<Effect>>,
     /// Listens for clients.
@@ -95,7 +100,9 @@ impl Shell {
         listening.timeouts.session_keep = CONNECTION_KEEP;
         let server = Messenger::new(listening, server_side.clone());
         let addrs = bind(&server, &config, &mons)?;
-        let cluster = Messenger::new(unnamed, cluster_side.clone());
+        let mut connecting = unnamed;
+        connecting.timeouts.undelivered = Some(UNDELIVERED_MAX);
+        let cluster = Messenger::new(connecting, cluster_side.clone());
         cluster.set_my_addrs(addrs.clone());
 
         let identity =
@@ -104,6 +111,7 @@ impl Shell {
         let shell = Rc::new(Shell {
             process: process.clone(),
             daemon: RefCell::new(Daemon::new(identity, Default::default(), Rng::new(System::random_u64()))),
+            clock: RefCell::new(Clock::new(System::now(), System::mono())),
             effects: Cell::default(),
             link: MonLink::new(cluster.clone(), tickets, Rc::new(System), mons, true)
                 .with_modes(Modes::of(&config)),
@@ -153,7 +161,8 @@ impl Shell {
 
         self.idle.borrow_mut().event();
         let mut effects = self.effects.take();
-        self.daemon.borrow_mut().handle(System::now(), event, &mut effects);
+        let now = self.clock.borrow_mut().read(System::now(), System::mono());
+        self.daemon.borrow_mut().handle(now, event, &mut effects);
         effects.drain(..).for_each(|effect| self.perform(effect));
         self.effects.set(effects);
     }

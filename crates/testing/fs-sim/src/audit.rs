@@ -2,14 +2,14 @@
 
 use crate::client::{Call, Client, DirEntry, Handle, SnapPath};
 use crate::model::{Key, Node, Values, is_dir};
-use crate::net::Process;
+use crate::net::{OSD, Process};
 use crate::oracle::snapshot_calls;
 use crate::osd::{DATA_POOL, METADATA_POOL};
 use crate::workload::{Plan, ROOT_HANDLE, removal, snapshot_removal};
 use crate::world::World;
 use fs_types::{Caps, Ino, Layout};
 use sim::clock::SEC;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Once faults have stopped, everything must end within this: several timeouts of sessions.
 const SETTLE_TIMEOUT: u64 = 200 * SEC;
@@ -45,7 +45,7 @@ impl World {
         Ok(std::mem::take(&mut self.last_read))
     }
 
-    fn read(&mut self, client: Process, call: Call) -> Result<Values, String> {
+    pub fn read(&mut self, client: Process, call: Call) -> Result<Values, String> {
         self.complete(client, (call, Vec::new(), None))
     }
 
@@ -83,6 +83,11 @@ impl World {
             sync_at = world.now + SEC / 2;
             for id in world.mounts.keys().copied().collect::<Vec<_>>() {
                 world.with_client(id, Client::sync);
+            }
+
+            // An idle daemon cannot notice that it reaches no OSD.
+            if world.active_daemon().is_some_and(|daemon| world.net.is_severed(daemon, OSD)) {
+                world.flush_journal();
             }
 
             let mut live = world.mounts.values().filter(|mount| !mount.is_evicted);
@@ -185,9 +190,6 @@ impl World {
 
     fn find_leak(&mut self, tree: &Tree, layout: &Layout) -> Option<String> {
         let nodes: BTreeMap<Ino, Node> = self.inos.iter().map(|(node, ino)| (*ino, *node)).collect();
-
-        // A client may write to a file whose creation is then lost with it. No MDS can know of that data.
-        let unknown: BTreeSet<Node> = self.model.doubtful_nodes().collect();
         for pool in [METADATA_POOL, DATA_POOL] {
             for (name, end) in self.osd.objects(pool) {
                 let number = |text| u64::from_str_radix(text, 16).ok();
@@ -197,7 +199,7 @@ impl World {
                 };
 
                 let node = nodes.get(&Ino(ino)).copied();
-                if Ino(ino) < Ino::FIRST_ALLOCATED || node.is_some_and(|node| unknown.contains(&node)) {
+                if Ino(ino) < Ino::FIRST_ALLOCATED {
                     continue;
                 }
                 let Some(node) = node.filter(|node| tree.contains_key(&Key::Links(*node))) else {

@@ -18,6 +18,8 @@ use types::{AddrType, AddrVec, EntityName, EntityType};
 
 /// Longer than a real daemon's, since most of a run is waiting.
 const TICK: u64 = 500 * MS;
+/// A session with an OSD that cannot be reached fails after so long.
+pub const SOCKET_TIMEOUT: u64 = 10 * SEC;
 
 /// Most limits are so small that a few dozen files reach them.
 pub fn draw_options(rng: &mut Rng) -> Options {
@@ -37,7 +39,7 @@ pub fn draw_options(rng: &mut Rng) -> Options {
     rank.store.events_per_segment = *rng.pick(&[2, 5, 20, store.events_per_segment]);
     rank.store.max_segments = *rng.pick(&[2, 4, 16]);
     rank.store.split_size = *rng.pick(&[2, 4, store.split_size]);
-    rank.store.preallocated_inos = *rng.pick(&[2, 8, store.preallocated_inos]);
+    rank.store.preallocated_inos = *rng.pick(&[2, 8, 50]);
     rank.store.purge_ops = *rng.pick(&[1, store.purge_ops]);
     rank.store.keys_per_read = *rng.pick(&[2, store.keys_per_read]);
     options
@@ -172,7 +174,9 @@ impl World {
             }
             Effect::ConnectOsd(session, ..) => process.osd_session = Some(session),
             Effect::CloseOsd(session) => drop(self.lost_sessions.insert((gid, session))),
-            Effect::Osd(..) if self.net.is_severed(gid, OSD) => {}
+            Effect::Osd(session, _) if self.net.is_severed(gid, OSD) => {
+                self.after(SOCKET_TIMEOUT, Ev::Daemon(gid, Event::OsdClosed(session)));
+            }
             Effect::Osd(session, message) => {
                 let request: MOsdOp = message.decode().expect("an MDS sends only operations to OSDs");
                 let arrival = self.net.arrival(self.now, gid, OSD, &mut self.rng);

@@ -67,7 +67,7 @@ impl World {
         self.end_daemon(daemon, is_power_cut, restart_after);
     }
 
-    fn kill_rank_holder(&mut self) -> Option<()> {
+    pub fn kill_rank_holder(&mut self) -> Option<()> {
         self.rank_holder().map(|daemon| self.kill(daemon))
     }
 
@@ -128,16 +128,6 @@ impl World {
     /// An operator who sets `mds_cap_revoke_eviction_timeout` asks for the eviction of slow writers.
     pub fn may_miss_revoke_timeout(&self) -> bool {
         !self.daemon_options.rank.revoke_timeout.is_zero() && self.osd.data.stalled_until > self.now + 3 * SEC
-    }
-
-    /// As `mark_unfound_lost revert` does. Only a daemon that starts afterwards reads the object.
-    fn revert_object(&mut self) -> Option<()> {
-        let name = self.osd.revert(&mut self.rng)?;
-        self.note(|| format!("{name} goes back to an older version"));
-        if self.rng.one_in(2) {
-            self.kill_rank_holder();
-        }
-        Some(())
     }
 
     fn break_osd_session(&mut self) -> Option<()> {

@@ -1,10 +1,11 @@
 //! Faults that never end, and the progress that is demanded of all that does not depend on the failed part.
 
 use crate::client::{Call, DirEntry, Handle};
+use crate::daemons::SOCKET_TIMEOUT;
 use crate::model::{Key, NAMES, ROOT};
-use crate::net::{MONITOR, Process};
+use crate::net::{MONITOR, OSD, Process};
 use crate::workload::{ROOT_HANDLE, removal};
-use crate::world::{Host, World};
+use crate::world::{Ev, Host, World};
 use sim::clock::SEC;
 
 /// Beyond the end of every run.
@@ -20,10 +21,14 @@ impl World {
             return None;
         }
 
-        let host = *self.rng.pick(&[Host::Dead, Host::CutOff(None), Host::CutOff(Some(MONITOR))]);
+        let fates = [Host::Dead, Host::CutOff(None), Host::CutOff(Some(MONITOR)), Host::CutOff(Some(OSD))];
+        let host = *self.rng.pick(&fates);
         self.hosts.insert(name, host);
         match host {
-            Host::CutOff(from) => _ = self.net.severed.insert(daemon, from),
+            Host::CutOff(from) => {
+                self.net.severed.insert(daemon, from);
+                self.after(SOCKET_TIMEOUT, Ev::OsdReset(daemon));
+            }
             _ => self.end_daemon(daemon, true, 0),
         }
         Some(())

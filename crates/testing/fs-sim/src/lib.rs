@@ -19,6 +19,7 @@ mod net;
 mod oracle;
 mod osd;
 mod quiesce;
+mod reverts;
 mod run;
 mod workload;
 mod world;

@@ -94,8 +94,6 @@ struct Change {
     /// A write that was under way when a truncation of its file came into doubt. If that is undone, the write
     /// may lie within the former size, and leave it as it is.
     may_leave_size: bool,
-    /// If the author buffered it: the newest snapshot id that it knew.
-    buffered_after: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -157,7 +155,6 @@ impl Model {
             must_survive: false,
             is_truncation: false,
             may_leave_size: false,
-            buffered_after: None,
         };
 
         self.changes.push(change);
@@ -170,9 +167,9 @@ impl Model {
         self.changes[id].is_truncation = true;
     }
 
-    /// The author holds the change in its cache, and knows the snapshots up to this id.
-    pub fn buffer(&mut self, id: ChangeId, snap_seq: u64, has_data: bool) {
-        (self.changes[id].buffered_after, self.changes[id].must_survive) = (Some(snap_seq), has_data);
+    /// The change has written data to the OSD.
+    pub fn mark_written(&mut self, id: ChangeId) {
+        self.changes[id].must_survive = true;
     }
 
     /// The author's call has returned. Gives the registers that it wrote.
@@ -223,7 +220,7 @@ impl Model {
 
     /// What a read that began at `since` may return.
     pub fn allowed(&self, key: Key, since: Stamp) -> Vec<u64> {
-        self.window(key, since, |change| change.fate != Fate::InDoubt || change.must_survive, |_| true)
+        self.window(key, since, |_| true)
     }
 
     /// Checks a read. A change that another client than its author has read must be durable.
@@ -249,44 +246,25 @@ impl Model {
         Ok(())
     }
 
-    /// What the snapshot with this id, made by this change, may hold. A client that has not heard of it yet
-    /// still writes into it.
-    pub fn allowed_in_snapshot(&self, key: Key, made_by: ChangeId, snap_id: u64) -> Vec<u64> {
+    /// What the snapshot that this change made may hold.
+    pub fn allowed_in_snapshot(&self, key: Key, made_by: ChangeId) -> Vec<u64> {
         let snapshot = &self.changes[made_by];
-        let is_early = |change: &Change| {
-            snapshot.completed.is_none_or(|end| change.began < end)
-                || change.buffered_after.is_some_and(|seq| seq < snap_id)
-        };
-        self.window(key, snapshot.began, |change| change.fate != Fate::InDoubt, is_early)
+        self.window(key, snapshot.began, |change| snapshot.completed.is_none_or(|end| change.began < end))
     }
 
-    fn window(
-        &self,
-        key: Key,
-        since: Stamp,
-        is_certain: impl Fn(&Change) -> bool,
-        is_early: impl Fn(&Change) -> bool,
-    ) -> Vec<u64> {
+    fn window(&self, key: Key, since: Stamp, is_early: impl Fn(&Change) -> bool) -> Vec<u64> {
         let mut values = Vec::new();
         for (change, value) in self.history(key).filter(|(change, _)| is_early(change)) {
             values.push(value);
             let has_ended = change.completed.is_some_and(|end| end <= since);
-            if is_certain(change) && has_ended && !change.may_leave_size {
+            let is_certain = change.fate != Fate::InDoubt || change.must_survive;
+            if is_certain && has_ended && !change.may_leave_size {
                 return values;
             }
         }
 
         values.push(0);
         values
-    }
-
-    /// The nodes whose creation was in doubt.
-    pub fn doubtful_nodes(&self) -> impl Iterator<Item = Node> {
-        let was_in_doubt = |history: &[(ChangeId, u64)]| self.changes[history[0].0].fate == Fate::InDoubt;
-        self.histories.iter().filter_map(move |(key, history)| match key {
-            Key::Links(node) if was_in_doubt(history) => Some(*node),
-            _ => None,
-        })
     }
 
     /// The newest changes of a register, for a report.

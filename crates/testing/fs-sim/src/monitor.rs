@@ -115,7 +115,7 @@ impl World {
     }
 
     fn publish(&mut self, map: MdsMap) {
-        if !map.damaged.is_empty() {
+        if !map.damaged.is_empty() && !self.has_lost_metadata {
             self.fail("the rank is marked as damaged".into());
         }
 

@@ -76,14 +76,12 @@ impl World {
                 checked.map_err(|what| format!("{:?}: {what}", pending.call))?;
             }
             Output::Safe(id) => self.changes.remove(&id).into_iter().for_each(|id| self.model.make_safe(id)),
-            Output::Buffered(id, snap_seq) => {
+            Output::Buffered(id) => {
                 self.count("buffered changes");
                 self.note_buffered(id);
-                self.model.buffer(
-                    self.changes[&id],
-                    snap_seq,
-                    matches!(self.pending[&id].call, Call::Write(..)),
-                );
+                if matches!(self.pending[&id].call, Call::Write(..)) {
+                    self.model.mark_written(self.changes[&id]);
+                }
             }
             Output::Data(id, object, snapc, write) => {
                 if let Call::Write(file, end) = self.pending[&id].call {
@@ -131,7 +129,8 @@ impl World {
         };
 
         let is_gone = (is_unlinked || is_removed) && [Errno::ENOENT, Errno::ESTALE].contains(&errno);
-        if pending.expected != Some(errno) && !is_gone {
+        let is_refused = self.has_lost_metadata && errno == Errno::EIO;
+        if pending.expected != Some(errno) && !is_gone && !is_refused {
             return Err(format!("it fails with {errno:?}, not {:?}", pending.expected));
         }
 
@@ -184,7 +183,7 @@ impl World {
         self.snap_ids.insert(outcome.snap_id);
         let mut next_calls = Vec::new();
         for (key, value) in &outcome.values {
-            let allowed = self.model.allowed_in_snapshot(*key, self.snapshots[&path.serial], outcome.snap_id);
+            let allowed = self.model.allowed_in_snapshot(*key, self.snapshots[&path.serial]);
             if !allowed.contains(value) {
                 return Err(format!(
                     "{key:?} is {value}, not one of {allowed:?}{}",

@@ -2,7 +2,6 @@
 
 use crate::net::Process;
 use bytes::Bytes;
-use fs_types::stored::{InoTable, SessionMapHeader, SnapTable};
 use messages::{MOsdOp, MOsdOpReply, OpCode, OsdOp};
 use osd_ops::testing::Harness;
 use rng::Rng;
@@ -14,9 +13,6 @@ pub const METADATA_POOL: PoolId = PoolId(1);
 pub const DATA_POOL: PoolId = PoolId(2);
 /// The answer to a blocklisted process.
 const EBLOCKLISTED: Errno = Errno::ESHUTDOWN;
-/// The metadata objects that can go back without any loss: the tables, and the header of the purge queue.
-/// A directory's object has the only copy of its names.
-const REVERTIBLE: [&str; 4] = [InoTable::OBJECT, SnapTable::OBJECT, SessionMapHeader::OBJECT, "500.00000000"];
 
 #[derive(Default)]
 pub struct Pool {
@@ -42,8 +38,8 @@ pub struct Osd {
     busy_until: BTreeMap<Bytes, u64>,
     /// The results of writes, for those that are sent again.
     written: BTreeMap<(Process, u64), i32>,
-    /// The writes that have made each of the objects in [`REVERTIBLE`].
-    histories: BTreeMap<&'static str, Vec<Vec<OsdOp>>>,
+    /// The writes that have made each object of the metadata pool.
+    histories: BTreeMap<Bytes, Vec<Vec<OsdOp>>>,
 }
 
 impl Osd {
@@ -88,8 +84,8 @@ impl Osd {
         let outcome = harness.run_at(&String::from_utf8_lossy(&request.oid), request.snapid, &request.ops);
         if request.may_write() {
             self.written.insert((from, tid), outcome.result);
-            if let Some(name) = REVERTIBLE.into_iter().find(|name| request.oid == name.as_bytes()) {
-                self.histories.entry(name).or_default().push(request.ops.clone());
+            if request.locator.pool == METADATA_POOL {
+                self.histories.entry(request.oid.clone()).or_default().push(request.ops.clone());
             }
         }
 
@@ -101,10 +97,9 @@ impl Osd {
         reply
     }
 
-    /// Takes some metadata object back to one of its earlier versions, and gives its name.
-    pub fn revert(&mut self, rng: &mut Rng) -> Option<&'static str> {
-        let name = *rng.pick(&REVERTIBLE);
-        let history = self.histories.get_mut(name).filter(|history| history.len() > 1)?;
+    /// Takes a metadata object back to one of its earlier versions, if it has one.
+    pub fn revert(&mut self, name: &str, rng: &mut Rng) -> Option<()> {
+        let history = self.histories.get_mut(name.as_bytes()).filter(|history| history.len() > 1)?;
         history.truncate(1 + rng.index(history.len() - 1));
 
         let harness = &mut self.metadata.harness;
@@ -112,7 +107,16 @@ impl Osd {
         for ops in history {
             harness.run(name, ops);
         }
-        Some(name)
+        Some(())
+    }
+
+    /// The size of a metadata object, if it exists.
+    pub fn metadata_size(&mut self, name: &str) -> Option<usize> {
+        let outcome = self.metadata.harness.run(name, &[OsdOp::read(0, 0)]);
+        if outcome.result < 0 {
+            return None;
+        }
+        outcome.ops.first().map(|read| read.out.len())
     }
 
     /// A client's write. Gives its result.

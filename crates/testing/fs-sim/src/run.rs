@@ -63,6 +63,7 @@ impl World {
             mdsmap: Default::default(),
             osdmap_epoch: Default::default(),
             osd: Osd::default(),
+            has_lost_metadata: false,
             processes: 100..100,
             last_number: 0,
             daemon_options: daemons::draw_options(&mut rng),
@@ -142,20 +143,29 @@ impl World {
         self.check_pools(&tree, &layout)?;
         self.scrub()?;
 
-        if !self.options.healthy && self.rng.one_in(4) {
-            self.lose_data_pool()?;
+        if self.options.healthy {
+            return Ok(());
         }
-        Ok(())
+        match self.rng.below(8) {
+            0..2 => self.lose_data_pool(),
+            2..5 => self.revert_directory(&tree),
+            5 => self.revert_journal(),
+            _ => Ok(()),
+        }
     }
 
-    /// Ends all daemons, and waits for a new one with an empty cache.
-    pub fn replace_daemons(&mut self) -> Result<(), String> {
+    /// Their successors start at once.
+    pub fn end_all_daemons(&mut self) {
         for daemon in self.daemons.keys().copied().collect::<Vec<_>>() {
             self.end_daemon(daemon, false, 0);
         }
         // No answer comes to what they were asked last.
         self.commands.clear();
+    }
 
+    /// Ends all daemons, and waits for a new one with an empty cache.
+    pub fn replace_daemons(&mut self) -> Result<(), String> {
+        self.end_all_daemons();
         self.expect("a fresh MDS is active", |world| world.active_daemon().is_some())
     }
 }

@@ -137,6 +137,8 @@ pub struct World {
     pub mdsmap: Rc<MdsMap>,
     pub osdmap_epoch: Epoch,
     pub osd: Osd,
+    /// An object with the only copy of something has gone back, so the MDS may refuse to serve.
+    pub has_lost_metadata: bool,
     /// The global ids that were given out.
     pub processes: Range<Process>,
     /// Of connections, sessions, commands and calls.

@@ -169,6 +169,7 @@ impl State {
 
     /// Sends a cap that has exactly `caps`, with the inode's attributes.
     fn push_cap(&mut self, op: CapOp, ino: Ino, client: ClientId, caps: Caps) {
+        self.reconnect_realm_of(ino, client);
         let (Some(node), Some(before)) = (self.store.node(ino), self.caps.get(ino, client)) else { return };
         let mut message = MClientCaps::new(op, node.inode());
         let is_refresh = caps == before.granted;

@@ -45,8 +45,14 @@ impl Daemon {
                 }
                 self.follow_lag(out);
             }
-            Event::Osd(session, msg) => self.tell_rados(RadosEvent::Osd(session, msg), out),
-            Event::OsdClosed(session) => self.tell_rados(RadosEvent::Closed(session), out),
+            Event::Osd(session, msg) => {
+                self.osd_contact.message_arrived();
+                self.tell_rados(RadosEvent::Osd(session, msg), out);
+            }
+            Event::OsdClosed(session) => {
+                self.osd_contact.session_failed(now);
+                self.tell_rados(RadosEvent::Closed(session), out);
+            }
             Event::ClientOpened(id, peer) if self.rank.is_none() => drop(self.early_clients.insert(id, peer)),
             Event::ClientClosed(id) if self.rank.is_none() => drop(self.early_clients.remove(&id)),
             Event::ClientOpened(id, peer) => self.client_event(RankEvent::Connected(id, peer)),

@@ -16,6 +16,7 @@ mod dispatch;
 mod event;
 mod monitor;
 mod options;
+mod osd_contact;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -97,6 +97,9 @@ impl Daemon {
         if !self.is_mon_open || self.rados.map().epoch == Epoch(0) || (boots && self.is_blocklisted()) {
             return;
         }
+        if self.is_giving_way && self.want_state != state::DNE {
+            return;
+        }
         let mut sys_info = if boots { self.identity.metadata.clone() } else { Default::default() };
 
         // By this our monitors know that it serves one rank, and is back at once when its session breaks.
@@ -283,8 +286,20 @@ impl Daemon {
         self.blocklist_retries.push((self.now + BLOCKLIST_RETRY, addr));
     }
 
+    /// Without beacons, the monitors give the rank to a standby. If they have none, this daemon keeps its
+    /// cache and its clients' unsafe changes.
+    fn follow_osd_contact(&mut self, out: &mut Vec<Effect>) {
+        let has_rank = self.rank.is_some() && self.state() != state::STANDBY_REPLAY;
+        let was_giving_way = self.is_giving_way;
+        self.is_giving_way = has_rank && self.osd_contact.is_lost(self.now);
+        if self.is_giving_way && !was_giving_way {
+            self.log(Level::WARN, "it reaches no OSD, and leaves its rank to a standby".into(), out);
+        }
+    }
+
     pub(super) fn tick_monitor(&mut self, out: &mut Vec<Effect>) {
         let now = self.now;
+        self.follow_osd_contact(out);
         if self.beacons.is_monitor_silent(now, self.options.beacon_grace) {
             self.mon_closed();
             self.log(Level::WARN, "the monitor does not answer beacons: trying another one".into(), out);

@@ -3,6 +3,7 @@
 use super::beacon::Beacons;
 use super::event::{Effect, Exit, Identity};
 use super::options::Options;
+use super::osd_contact::OsdContact;
 use crate::commands::Running;
 use crate::{ClientPeer, Rank, RankEffect, RankEvent};
 use messages::Message;
@@ -31,6 +32,9 @@ pub struct Daemon {
     pub(super) passed_on: Epoch,
     pub(super) rados: rados_core::Client,
     pub(super) rados_ticked: Utime,
+    pub(super) osd_contact: OsdContact,
+    /// It holds a rank and reaches no OSD, so it sends no beacons.
+    pub(super) is_giving_way: bool,
 
     pub(super) rank: Option<Rank>,
     /// Those that are not carried out yet.
@@ -74,6 +78,8 @@ impl Daemon {
             passed_on: Epoch(0),
             rados: rados_core::Client::new(rng),
             rados_ticked: Utime::ZERO,
+            osd_contact: OsdContact::default(),
+            is_giving_way: false,
             rank: None,
             rank_effects: Vec::new(),
             early_clients: BTreeMap::new(),

@@ -171,3 +171,21 @@ fn a_last_beacon_is_repeated_for_a_newer_map_and_needs_no_answer() {
     w.advance(2);
     assert_eq!(w.exit(), Some(&Exit::Stopped));
 }
+
+#[test]
+fn a_daemon_whose_sessions_with_osds_keep_failing_sends_no_beacons() {
+    let mut w = World::standby();
+    w.mdsmap(state::REPLAY, |_| {});
+    let session = rados_core::SessionId(1);
+    let sends_beacon_after = |w: &mut World, event: Event| {
+        w.event(event);
+        w.advance(5);
+        !w.answer_beacons().is_empty()
+    };
+
+    // OSDs that are only silent would be so for a standby, too.
+    assert!((0..20).all(|_| sends_beacon_after(&mut w, Event::Flush)));
+    assert!((0..8).all(|_| sends_beacon_after(&mut w, Event::OsdClosed(session))));
+    assert!(!sends_beacon_after(&mut w, Event::OsdClosed(session)));
+    assert!(sends_beacon_after(&mut w, Event::Osd(session, Message::default())));
+}

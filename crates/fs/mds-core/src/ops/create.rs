@@ -54,6 +54,11 @@ fn add(cx: &mut Context, request: &MClientRequest, at: &Name, mut inode: Inode) 
     let symlink = Bytes::copy_from_slice(target);
     let alternate_name = Bytes::copy_from_slice(&request.alternate_name);
     let client = cx.client;
+    if !inode.client_ranges.is_empty() {
+        let noted = cx.state.store.note_data_location(client, &inode.layout);
+        cx.reply_after(noted);
+    }
+
     let replayed = Some(request.ino).filter(|ino| cx.replay && *ino != Ino::NONE);
     let allocation = cx.commit(request, |txn| {
         let allocation = txn.allocate(client, replayed);

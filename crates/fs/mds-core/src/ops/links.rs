@@ -173,7 +173,7 @@ pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply
     let store = &cx.state.store;
     let changes_realm = !entry.remote && store.realm_of(from.dir) != store.realm_of(to.dir);
     if changes_realm && is_dir {
-        cx.rejoined()?;
+        cx.await_realms(ino)?;
     }
 
     let stamp = cx.stamp(request);

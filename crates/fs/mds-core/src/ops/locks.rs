@@ -8,6 +8,7 @@ use crate::file_locks::{Family, Lock, Outcome};
 use crate::state::State;
 use fs_types::client::{CapReconnect, FileLock, FileLockArgs, LockRule, LockType, MClientRequest};
 use fs_types::{ClientId, Ino};
+use std::collections::BTreeSet;
 use types::Errno;
 
 /// Linux's "no locks available".
@@ -64,8 +65,12 @@ pub(super) fn set(cx: &mut Context, request: &MClientRequest, args: &FileLockArg
     } else if args.kind == LockType::Unlock {
         locks.unlock(file, lock).then_some(()).ok_or_else(too_many)?;
     } else {
-        match locks.lock(file, lock, cx.tid, args.wait) {
-            Outcome::Granted => {}
+        cx.state.check_lock_grace(cx.client, file.0)?;
+        match cx.state.locks.lock(file, lock, cx.tid, args.wait) {
+            Outcome::Granted => {
+                let noted = cx.state.note_gateway_lock(cx.client);
+                cx.reply_after(noted);
+            }
             Outcome::HeldBy(holder) if args.wait => return Err(Blocked::FileLock(file.0, holder).into()),
             Outcome::HeldBy(_) => return Err(Errno::EAGAIN.into()),
             Outcome::Deadlock => return Err(Errno::EDEADLK.into()),
@@ -84,6 +89,7 @@ pub(super) fn set(cx: &mut Context, request: &MClientRequest, args: &FileLockArg
 
 pub(super) fn get(cx: &mut Context, request: &MClientRequest, args: &FileLockArgs) -> Result<Reply, Stop> {
     let (file, lock) = subject(cx, request, args)?;
+    cx.state.check_lock_grace(cx.client, file.0)?;
     let first = cx.state.locks.conflicts(file, lock).min_by_key(|held| held.start);
     let answer = first.map_or(FileLock { kind: LockType::Unlock, ..to_wire(&lock) }, to_wire);
     Ok(Reply { extra: denc::to_bytes(&answer, cx.features), ..Reply::default() })
@@ -105,10 +111,12 @@ impl State {
         }
     }
 
-    /// A session has ended.
-    pub(crate) fn session_ended(&mut self, client: ClientId) {
-        for (ino, _) in self.locks.remove_client(client) {
-            self.wake_lock_waiters(ino);
+    /// Frees the locks of a session that has ended, and returns their files.
+    pub(crate) fn release_locks(&mut self, client: ClientId) -> BTreeSet<Ino> {
+        let files: BTreeSet<Ino> = self.locks.remove_client(client).into_iter().map(|(ino, _)| ino).collect();
+        for ino in &files {
+            self.wake_lock_waiters(*ino);
         }
+        files
     }
 }

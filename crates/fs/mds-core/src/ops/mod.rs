@@ -23,6 +23,8 @@ use crate::context::{Context, Reply};
 use fs_types::client::{MClientRequest, Op};
 use types::Errno;
 
+pub(crate) use snapshots::finish_create as finish_mksnap;
+
 /// Runs a request.
 pub(crate) fn handle(cx: &mut Context, request: &MClientRequest) -> Result<Reply, Stop> {
     match &request.op {

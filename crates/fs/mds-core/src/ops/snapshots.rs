@@ -1,13 +1,14 @@
 //! mksnap, rmsnap and renamesnap: mkdir, rmdir and rename in a `.snap`.
 //!
 //! Taking a snapshot copies nothing and takes back no cap. Each client flushes what it had changed when the
-//! news reaches it, and the store copies an inode when it next changes.
+//! news reaches it, and the store copies an inode when it next changes. The reply to mksnap waits until the
+//! writers have that news.
 
 use super::path::{refuse_if, touch};
 use crate::access::Access;
 use crate::blocked::{Blocked, Stop};
 use crate::context::{Context, Reply};
-use crate::realm_tree::subvolume_of;
+use crate::realm_tree::{stored_realm, subvolume_of};
 use crate::realms;
 use bytes::Bytes;
 use fs_types::client::{FilePath, MClientRequest, SnapOp, SnapPayload};
@@ -74,7 +75,7 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
     cx.check_pool_space(request, dir)?;
     let splits = node.realm().is_none();
     // Also without a split: until then, clients may have inodes in the wrong realm.
-    cx.rejoined()?;
+    cx.await_realms(dir)?;
 
     let stamp = cx.stamp(request);
     let id = cx.commit(request, |txn| {
@@ -87,18 +88,38 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         id
     });
     cx.state.announce_snapshots(Ino::GLOBAL_REALM, SnapOp::Update);
-    match splits {
-        true => cx.state.announce_subtree(dir, None),
-        false => cx.state.announce_snapshots(dir, SnapOp::Create),
+    if splits {
+        cx.state.announce_subtree(dir, None);
+    } else {
+        cx.state.announce_snapshots(dir, SnapOp::Create);
     }
+    cx.state.request_snap_acks(dir);
+
+    cx.await_realms(dir)?;
     Ok(Reply { target: Some(dir), snap: id, ..Reply::default() })
+}
+
+/// The later runs of a mksnap that has taken its snapshot.
+pub(crate) fn finish_create(cx: &mut Context, request: &MClientRequest) -> Result<Reply, Stop> {
+    let dir = request.path.ino;
+    cx.await_realms(dir)?;
+    cx.reply_after(cx.state.store.last_seq());
+
+    // Another client may have removed it meanwhile.
+    let name = name_in(&request.path)?;
+    match stored_realm(&cx.state.store, dir).and_then(|realm| id_of(realm, name)) {
+        Some(snap) if cx.check(request, dir, Access::SNAPSHOT).is_ok() => {
+            Ok(Reply { target: Some(dir), snap, ..Reply::default() })
+        }
+        _ => Ok(Reply::default()),
+    }
 }
 
 pub(super) fn remove(cx: &mut Context, request: &MClientRequest) -> Result<Reply, Stop> {
     let (dir, mut realm) = directory(cx, request)?;
     let id = id_of(&realm, name_in(&request.path)?).ok_or(Errno::ENOENT)?;
     // A client that got the new `seq` first would flush nothing for a snapshot that it has yet to hear of.
-    cx.rejoined()?;
+    cx.await_realms(dir)?;
 
     let stamp = cx.stamp(request);
     cx.commit(request, |txn| {

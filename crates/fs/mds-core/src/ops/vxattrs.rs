@@ -136,7 +136,7 @@ fn set_policy(
 ) -> Result<Reply, Stop> {
     let splits = flags.is_some() && cx.node(dir)?.realm().is_none();
     if splits {
-        cx.rejoined()?;
+        cx.await_realms(dir)?;
     }
     cx.read(dir, Caps::NONE);
     cx.acquire()?;

@@ -69,9 +69,30 @@ impl State {
     /// Ends the sessions of all clients on the blocklist, whoever put them there.
     pub(crate) fn apply_blocklist(&mut self) {
         for client in self.sessions.select(|_, session| self.osdmap.is_blocklisted(&session.addr)) {
+            self.extend_fence(client);
             self.evict(client, "it is on the blocklist", false);
             self.barrier = self.barrier.max(self.osdmap.epoch);
             self.end_session(client, false);
+        }
+    }
+
+    /// An operator's entry on the blocklist lasts an hour by default, and a frozen writer could write its old
+    /// buffers back after that. An NFS gateway's daemon chooses the time by whether the process has ended.
+    fn extend_fence(&mut self, client: ClientId) {
+        let Some((session, record)) = self.sessions.get(client).zip(self.store.session(client)) else {
+            return;
+        };
+        let is_gateway = record.metadata.get("uuid").is_some();
+        if session.status == Status::Evicting || is_gateway || !self.needs_fence(client) {
+            return;
+        }
+
+        let addr = session.addr;
+        let enough = self.now + self.settings.fence_time / 2;
+        let mut entries = self.osdmap.blocklist.iter();
+        if !entries.any(|(entry, end)| entry.sock == addr.sock && entry.nonce == addr.nonce && *end >= enough)
+        {
+            self.effects.push(RankEffect::Blocklist(addr));
         }
     }
 

@@ -3,6 +3,7 @@
 use super::table::{Connection, OldestTid, Outgoing, Session, Status};
 use crate::blocked::Blocked;
 use crate::event::ClientPeer;
+use crate::lock_grace;
 use crate::state::State;
 use denc::Features;
 use fs_types::client::{
@@ -34,6 +35,7 @@ impl Session {
         let seconds = record.metadata.get("timeout").and_then(|text| str::from_utf8(text).ok()?.parse().ok());
         Session {
             status,
+            is_recovering: status == Status::Reconnecting,
             peer: None,
             connection: None,
             key_name: record.auth_name.id.clone(),
@@ -197,6 +199,7 @@ impl State {
         let seq = self.store.open_session(record);
         self.sessions.insert(client, Session { open_event: seq, ..session });
         self.bind(id);
+        self.renew_lock_graces(client);
         self.welcome(client, seq);
     }
 
@@ -270,7 +273,12 @@ impl State {
     /// recovered.
     pub(crate) fn end_session(&mut self, client: ClientId, is_flushed: bool) {
         let Some(session) = self.sessions.remove(client) else { return };
-        let seq = self.store.close_session(client);
+        let placeholder = self.store.session(client).and_then(lock_grace::placeholder);
+        let seq = if session.is_recovering {
+            self.store.close_unrecovered_session(client)
+        } else {
+            self.store.close_session(client)
+        };
         if !is_flushed {
             // Or the client could bring its caps to a next daemon, after others have got them.
             self.floor = seq;
@@ -285,7 +293,13 @@ impl State {
 
         self.recovery.awaited.remove(&client);
         self.abandon_requests(client);
-        self.session_ended(client);
+        self.forget_snap_ack(client);
+        let locked_files = self.release_locks(client);
+        if !is_flushed && let Some(placeholder) = placeholder {
+            let known_files = if session.is_recovering { None } else { Some(locked_files) };
+            self.begin_lock_grace(placeholder, known_files);
+        }
+
         for dir in self.leases.release_all(client) {
             self.waiters.wake(Blocked::Caps(dir));
         }

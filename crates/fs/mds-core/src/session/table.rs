@@ -90,6 +90,8 @@ impl OldestTid {
 #[derive(Debug)]
 pub(crate) struct Session {
     pub status: Status,
+    /// An earlier daemon opened it, and this one may lack its locks and its unsafe changes.
+    pub is_recovering: bool,
     /// The other end of its last connection; none before a reconnect.
     pub peer: Option<Arc<ClientPeer>>,
     pub connection: Option<u64>,

@@ -1,4 +1,5 @@
-//! [`Lab`]: a rank with its monitors and OSDs, and clients that do nothing unless a test tells them to.
+//! [`Lab`]: a rank with its monitors and OSDs, and clients that only acknowledge snapshots unless a test
+//! tells them to do more.
 
 use bytes::Bytes;
 use cephx::caps::MdsCap;
@@ -45,6 +46,8 @@ pub struct Client {
     pub is_silent: bool,
     /// It reports other caps than it has, so that grants make no sense to it.
     pub is_lying: bool,
+    /// It leaves the requests to acknowledge a snapshot in its inbox.
+    pub delays_snap_acks: bool,
 }
 
 pub struct Lab {
@@ -95,6 +98,19 @@ pub fn setattr(ino: Ino, args: SetattrArgs) -> MClientRequest {
 pub fn target(reply: &MClientReply) -> InodeStat {
     assert_eq!(reply.result, 0);
     reply.decode_trace().unwrap().target.expect("a target")
+}
+
+/// The answer to a message, if that asks to acknowledge a snapshot.
+pub fn snap_ack(message: &Message) -> Option<Message> {
+    if message.header.kind != kinds::CLIENT_SESSION {
+        return None;
+    }
+
+    let request: MClientSession = message.decode().unwrap();
+    if request.op != SessionOp::FlushMsg || request.seq >> 63 == 0 {
+        return None;
+    }
+    Some(Message::new(&MClientSession::new(SessionOp::FlushMsgAck, request.seq), Features::ALL))
 }
 
 impl Lab {
@@ -201,8 +217,15 @@ impl Lab {
 
     /// Stalled OSDs answer the writes after all, but no reads.
     pub fn answer_writes(&mut self) {
-        while let Some(at) = self.unsent.iter().position(|(_, ask)| ask.flags.has(messages::OsdFlags::WRITE))
-        {
+        self.answer_only(|ask| ask.flags.has(messages::OsdFlags::WRITE));
+    }
+
+    pub fn answer_writes_of_journal(&mut self) {
+        self.answer_only(|ask| ask.object.name.starts_with(b"200."));
+    }
+
+    fn answer_only(&mut self, is_answered: fn(&Ask) -> bool) {
+        while let Some(at) = self.unsent.iter().position(|(_, ask)| is_answered(ask)) {
             let (id, request) = self.unsent.remove(at).unwrap();
             let answer = self.rados.execute(request);
             self.feed(RankEvent::Rados(id, answer));
@@ -213,10 +236,13 @@ impl Lab {
     fn perform(&mut self, effect: RankEffect) {
         match effect {
             RankEffect::Send(id, message) => {
-                self.clients
-                    .values_mut()
-                    .filter(|c| c.connection == id)
-                    .for_each(|c| c.receive(message.clone()));
+                let Some(client) = self.clients.values_mut().find(|c| c.connection == id) else { return };
+                match snap_ack(&message) {
+                    Some(ack) if !client.is_silent && !client.delays_snap_acks => {
+                        self.feed(RankEvent::Client(id, ack));
+                    }
+                    _ => client.receive(message),
+                }
             }
             RankEffect::Close(id) => {
                 self.clients.values_mut().for_each(|c| c.is_closed |= c.connection == id)

@@ -220,3 +220,14 @@ fn a_range_on_the_blocklist_ends_the_sessions_in_it_and_admits_no_new_one() {
     assert!(!lab.has_session(X) && !lab.has_session(Y));
     assert_eq!(lab.mount(30, "allow *", &[]).flags, SessionFlags::BLOCKLISTED);
 }
+
+#[test]
+fn a_writer_that_the_operator_blocklists_gets_the_long_fence() {
+    let mut lab = Lab::new();
+    lab.create(X, "f");
+    lab.blocklisting = Some(Vec::new());
+    lab.blocklist(addr(X));
+    lab.blocklist(addr(Y));
+    lab.settle();
+    assert_eq!(lab.blocklisting, Some(vec![addr(X)]));
+}

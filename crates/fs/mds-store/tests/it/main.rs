@@ -6,4 +6,5 @@ mod lab;
 mod model;
 mod random;
 mod refusals;
+mod stale_fragments;
 mod stale_tables;

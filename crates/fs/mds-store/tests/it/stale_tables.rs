@@ -147,3 +147,20 @@ fn without_a_copy_in_the_journal_the_directories_repair_the_table() {
     lab.restart();
     assert!(create_files(&mut lab, Ino::ROOT, "new").first() > old.last());
 }
+
+#[test]
+fn the_fuzz_target_has_a_sample_of_each_record() {
+    let samples = mds_store::fuzz::samples();
+    for kind in ["tables", "overtaking", "lost creates"] {
+        let text = format!("loligo {kind} v1");
+        assert!(samples.iter().any(|sample| sample.starts_with(text.as_bytes())), "{kind}");
+    }
+
+    for sample in samples {
+        for at in 0..sample.len() {
+            let mut changed = sample.clone();
+            changed[at] ^= 0xff;
+            mds_store::fuzz::fuzz_padding(&changed);
+        }
+    }
+}

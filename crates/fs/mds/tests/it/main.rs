@@ -1,3 +1,4 @@
 //! Tests of the parts of `mds` that need no cluster.
 
+mod clock;
 mod options;

@@ -132,8 +132,8 @@ pub enum Output {
     Returned(CallId, Result<Outcome, Errno>),
     /// The MDS has acknowledged that the call's change is durable.
     Safe(CallId),
-    /// The call's change is only in the cache. The client knows the snapshots up to this id.
-    Buffered(CallId, u64),
+    /// The call's change is only in the cache.
+    Buffered(CallId),
     /// The call's write to an object of the data pool.
     Data(CallId, String, SnapContext, OsdOp),
     /// [`super::Client::written_back`] shall follow.

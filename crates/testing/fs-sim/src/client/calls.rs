@@ -74,14 +74,13 @@ impl Client {
     }
 
     fn buffer(&mut self, id: CallId, handle: Handle, bit: Caps, change: impl FnOnce(&mut Inode)) {
-        let snap_seq = self.realms.context(self.inodes[&handle.ino].realm).seq;
         let later = self.now + self.cap_delay;
         let inode = self.inode(handle.ino);
         change(inode);
         inode.dirty |= bit;
         inode.dirty_calls.push(id);
         inode.check_at.get_or_insert(later);
-        self.out.push(Output::Buffered(id, snap_seq.0));
+        self.out.push(Output::Buffered(id));
         self.succeed(id, Vec::new());
     }
 
