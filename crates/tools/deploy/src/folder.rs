@@ -3,9 +3,11 @@
 use anyhow::{Context, ensure};
 use cmdline::{ClusterDir, DIR_VARIABLE, env_file, is_same_file};
 use deploy_core::{Failure, Target, files};
+use runtime::output::{OutputFile, PRIVATE};
 use runtime::{System, write_secret};
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -39,6 +41,14 @@ pub fn choose(dir: &ClusterDir, begins_cluster: bool) -> anyhow::Result<Option<P
         path.join("run").is_dir() && ["monmap", "cloud.json"].iter().any(|f| path.join(f).exists());
     ensure!(!is_of_up, "{shown} is a folder of `loligo up`, and no working folder of `loligo deploy`");
     Ok(Some(path))
+}
+
+/// Writes a file that everybody may read, whatever the umask is. It has that mode before it has its name.
+fn write_public(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = OutputFile::staged(path, PRIVATE)?;
+    file.write_all(text.as_bytes())?;
+    file.file().set_permissions(Permissions::from_mode(0o644))?;
+    file.commit()
 }
 
 pub struct Folder {
@@ -89,9 +99,10 @@ impl Folder {
             None => {}
         }
 
-        write_secret(path, text)?;
         if name == files::CONF {
-            fs::set_permissions(path, Permissions::from_mode(0o644))?;
+            write_public(path, text).with_context(|| format!("cannot write {}", path.display()))?;
+        } else {
+            write_secret(path, text)?;
         }
 
         Ok(true)

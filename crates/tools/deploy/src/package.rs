@@ -153,8 +153,14 @@ pub fn build(
     }
 
     output_of(Command::new("gzip").arg("-9nr").arg(inside("/usr/share/man")?))?;
-    let deb = out.join(format!("loligo_{version}_{arch}.deb"));
+    let packed = work.path().join("package");
     let packing = if is_compressed { "-Zxz" } else { "-Znone" };
-    output_of(Command::new("dpkg-deb").args(["--root-owner-group", packing, "--build"]).args([&root, &deb]))?;
+    let mut pack = Command::new("dpkg-deb");
+    output_of(pack.args(["--root-owner-group", packing, "--build"]).args([&root, &packed]))?;
+
+    // The package gets its name only when it is whole and durable.
+    let deb = out.join(format!("loligo_{version}_{arch}.deb"));
+    fs::File::open(&packed)?.sync_all()?;
+    fs::rename(&packed, &deb).with_context(|| format!("cannot write {}", deb.display()))?;
     Ok(deb)
 }

@@ -127,9 +127,22 @@ async fn replace_cas(openrc: &Path, finish: bool, force: bool, output: Output) -
     }
 
     let began = Instant::now();
-    let is_prepared =
-        Openrc::read(openrc)?.open().await?.tls_status().await?.ca.and_then(|ca| ca.other_fingerprint);
-    ensure!(is_prepared.is_some(), "no new CAs are prepared: run this without --finish first");
+    let status = Openrc::read(openrc)?.open().await?.tls_status().await?;
+    let roots = status.ca.as_ref().context("the cloud names no CA")?;
+    if roots.other_fingerprint.is_none() {
+        // A run that was cut off at its end has left the old CAs in the clients' files.
+        let pins = roots.pins().to_string();
+        let text = std::fs::read_to_string(openrc)?;
+        let pinned = client_files::variable(&text, client_files::FINGERPRINT_VARIABLE);
+        ensure!(
+            pinned.is_some_and(|pinned| pinned != pins),
+            "no new CAs are prepared: run this without --finish first"
+        );
+
+        client_files::secure(openrc, roots)?;
+        return Ok(status);
+    }
+
     while let Err(e) = take(CaStep::Switch).await {
         ensure!(began.elapsed() < AGENTS, "{e:#}\nStart that agent, or give --force");
         tokio::time::sleep(Duration::from_millis(500)).await;
