@@ -123,13 +123,15 @@ holds p object "$T/old"
 has_attributes
 reset
 
-say "puts go on where OSDs take only small requests, and for a user who may only write"
+say "puts go on where OSDs take only small requests, and in place for a user who may only write"
 our ceph tell 'osd.*' config set osd_max_write_size 5 >/dev/null
 our rados -p p put object "$T/medium" --offset 1000
 holds p object <(head -c 1000 "$T/old" && cat "$T/medium")
 has_attributes
 our ceph auth get-or-create client.writer mon 'allow r' osd 'allow w' >"$T/keyring"
-expect_fail 0 "written in place" our rados --id writer --keyring "$T/keyring" -p p put object "$T/medium"
+expect_fail 1 "cannot stage" our rados --id writer --keyring "$T/keyring" -p p put object "$T/medium"
+holds p object <(head -c 1000 "$T/old" && cat "$T/medium")
+our rados --id writer --keyring "$T/keyring" -p p put object "$T/medium" --in-place
 holds p object "$T/medium"
 our ceph tell 'osd.*' config unset osd_max_write_size >/dev/null
 
@@ -158,7 +160,7 @@ our rados -p p import --no-overwrite "$T/export" >/dev/null
 holds p object "$T/new"
 same "$(objects p)" object
 
-say "an omap that is too large for one message to a replica is written in place"
+say "an omap that is too large for one message to a replica is written only in place"
 our ceph osd pool create pair 1 --size 2 --autoscale-mode off 2>/dev/null
 /usr/bin/python3 - <<'PYTHON'
 import rados
@@ -171,10 +173,13 @@ with rados.Rados(conffile="") as cluster, cluster.open_ioctx("pair") as pool:
 PYTHON
 our rados -p pair export "$T/export"
 our rados -p pair setomapval index later value
-expect_fail 0 "written in place" our rados -p pair import "$T/export"
+expect_fail 1 "cannot stage" our rados -p pair import "$T/export"
+same "$(our rados -p pair listomapkeys index | wc -l)" 2201
+our rados -p pair import --in-place "$T/export" >/dev/null
 our rados -p pair export - | cmp - "$T/export"
 expect_fail 1 "File too large" our rados -p pair cp index copy
-expect_fail 0 "written in place" our rados -p pair put index "$T/large"
+expect_fail 1 "cannot stage" our rados -p pair put index "$T/large"
+our rados -p pair put index "$T/large" --in-place
 holds pair index "$T/large"
 same "$(our rados -p pair listomapkeys index | wc -l)" 2200
 same "$(objects pair)" index
@@ -230,12 +235,14 @@ feed "$T/diff" 20M rbd import-diff --no-progress - p/image
 kill_command
 left=$(snapshots image)
 shows "image@$left" "$T/former"
+expect_fail 16 "only a part" our rbd export --no-progress p/image -
 expect_fail 0 "interrupted import-diff" import_diff "$T/diff" p/image
 shows image@end "$T/new"
+shows image "$T/new"
 same "$(snapshots image)" "$left end"
 
 say "a rollback undoes no write of another client"
-our rbd import --no-progress --image-feature layering "$T/former" p/shared
+our rbd import --no-progress "$T/former" p/shared
 mkfifo "$T/keyboard"
 watchers() { our rbd status p/shared --format json | jq '.watchers | length'; }
 is_watched() { [ "$(watchers)" -gt "$1" ]; }
@@ -281,7 +288,7 @@ say "the snapshot stays when a cached write fails, or the shrinking"
 our ceph auth get-or-create client.headers mon 'allow *' osd 'allow rx, allow rwx object_prefix rbd_header.' >"$T/keyring"
 without_data_rights() { import_diff --id headers --keyring "$T/keyring" "$@"; }
 our rbd import --no-progress --image-feature layering "$T/old" p/cached
-expect_fail 1 "cannot roll back" without_data_rights --rbd-cache-writethrough-until-flush false "$T/tiny" p/cached
+expect_fail 1 "has its former state" without_data_rights --rbd-cache-writethrough-until-flush false "$T/tiny" p/cached
 shows "cached@$(snapshots cached)" "$T/old"
 our rbd import --no-progress --image-feature layering "$T/old" p/unshrunk
 printf 'rbd diff v1\ns\0\0\0\0\0\0\0\0e' >"$T/emptying"

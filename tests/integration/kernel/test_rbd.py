@@ -4,6 +4,8 @@ import contextlib
 import hashlib
 
 import pytest
+import rados
+import rbd
 
 from harness.built import LOLIGO
 from harness.cluster import loligo
@@ -79,6 +81,14 @@ def test_the_options_of_an_image_hold_where_the_command_line_says_nothing(guest)
     ]
     guest.run("rbd unmap rbd/space/other")
     assert guest.run("ls /sys/bus/rbd/devices") == "0"
+
+
+def test_an_image_that_another_client_has_open_is_mapped_only_to_be_read(cluster, guest):
+    with rados.Rados(conffile=str(cluster.conf)) as client, client.open_ioctx("rbd") as io, rbd.Image(io, "disk"):
+        status, printed = guest.attempt("rbd map disk")
+        assert status == 16
+        assert "another client has image rbd/disk open" in printed
+        assert guest.run("rbd map --read-only disk") == "/dev/rbd0"
 
 
 def test_failures_are_told_as_by_stock_and_only_force_unmaps_an_open_device(guest):

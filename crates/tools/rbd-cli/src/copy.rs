@@ -6,7 +6,9 @@ use super::image::{how, named};
 use super::mirror;
 use super::print::Progress;
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
+use super::undo::check_whole;
 use rbd::Create;
+use types::SnapId;
 
 /// The two images: the first may have a snapshot, or must.
 fn both(call: &Call, snap: Snap) -> Result<(Names, Names), Fail> {
@@ -51,8 +53,18 @@ pub async fn flatten(call: &Call) -> Done {
 /// `rbd copy`
 pub async fn copy(call: &Call) -> Done {
     let (from, to) = both(call, Snap::Maybe)?;
+    let snap_id = call.args.number("snap-id");
+    if snap_id.is_some() && !from.snap.is_empty() {
+        return Err(Fail::wrong("trying to access snapshot using both name and id."));
+    }
+
     let piece = call.args.number("sparse-size").unwrap_or(4096) as usize;
     call.with_image(&from, true, async |image| {
+        if let Some(id) = snap_id {
+            image.set_snap(SnapId(id)).await.tried("rbd: error opening the snapshot")?;
+        }
+        check_whole(image, "rbd: copy failed").await?;
+
         let pool = call.pool(&to).await?;
         let how = how(call, &pool, Some(image.like())).await?;
         let progress = Progress::new(&call.args, "Image copy");
@@ -68,6 +80,7 @@ pub async fn deep_copy(call: &Call) -> Done {
     let (from, to) = both(call, Snap::Maybe)?;
     let flat = call.args.is("flatten");
     call.with_image(&from, true, async |image| {
+        check_whole(image, "rbd: deep copy failed").await?;
         let pool = call.pool(&to).await?;
         let how = how(call, &pool, Some(image.like())).await?;
         let progress = Progress::new(&call.args, "Image deep copy");

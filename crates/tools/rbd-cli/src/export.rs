@@ -92,6 +92,7 @@ pub async fn export(call: &Call) -> Done {
     let path = path(args, &mut arg_index)?;
     let failed = "rbd: export error";
     call.with_image(&names, true, async |image| {
+        super::undo::check_whole(image, failed).await?;
         let mut to = Target::create(&path).tried(failed)?;
         let progress = Progress::new(args, "Exporting image");
         let exported = match args.number("export-format") {
@@ -161,6 +162,7 @@ pub async fn export_diff(call: &Call) -> Done {
     let path = path(args, &mut arg_index)?;
     let failed = "rbd: export-diff error";
     call.with_image(&names, true, async |image| {
+        super::undo::check_whole(image, failed).await?;
         let mut to = Target::create(&path).tried(failed)?;
         let progress = Progress::new(args, "Exporting image");
         let from = args.text("from-snap");

@@ -2,8 +2,8 @@
 
 use super::fail::{Done, Fail, Tried};
 use rados::{Local, Pool};
-use rbd::directory;
 use rbd::holders::{self, Command, Holder};
+use rbd::{directory, names};
 
 /// Fails if a holder stops the command. `failed` is the command's last line.
 pub async fn check(pool: &Pool<Local>, id: &str, command: Command, failed: &str) -> Done {
@@ -23,5 +23,11 @@ pub async fn explain_removal(pool: &Pool<Local>, id: &str) -> Option<Fail> {
 
 async fn refusal(pool: &Pool<Local>, id: &str, holder: Holder) -> Fail {
     let name = directory::name_of(pool, id).await.unwrap_or_else(|_| id.to_owned());
-    Fail::new(holders::errno(holder), format!("rbd: image {name} {}", holder.reason()))
+    let mut text = format!("rbd: image {name} {}", holder.reason());
+    if holder == Holder::ManualExport
+        && let Ok(iqn) = pool.get_xattr(names::header(id), holders::EXPORT_MARK).await
+    {
+        text += &format!(" ({})", String::from_utf8_lossy(&iqn));
+    }
+    Fail::new(holders::errno(holder), text)
 }

@@ -421,7 +421,7 @@ async fn apply(
 
     // It goes before the diff's own snapshot comes: the image's limit may allow only one more.
     if let Some(undo) = undo {
-        undo.discard().await?;
+        undo.commit().await?;
     }
     end.take_snapshot(image).await
 }

@@ -116,6 +116,7 @@ pub async fn create(call: &Call) -> Done {
     let quiesce = call.quiesce()?;
 
     call.with_image(&names, false, async |image| {
+        super::undo::check_whole(image, "rbd: failed to create snapshot").await?;
         let progress = Progress::new(args, "Creating snap");
         progress.end(image.snap_create_with(&snap, quiesce).await).tried("rbd: failed to create snapshot")
     })
@@ -226,7 +227,8 @@ pub async fn rollback(call: &Call) -> Done {
 
         let progress = Progress::new(&call.args, "Rolling back to snapshot");
         let rolled = image.snap_rollback(&snap, |done, all| progress.step(done, all)).await;
-        progress.end(rolled).tried("rbd: rollback failed")
+        progress.end(rolled).tried("rbd: rollback failed")?;
+        super::undo::clear_mark(image).await.tried("rbd: rollback failed")
     })
     .await
 }

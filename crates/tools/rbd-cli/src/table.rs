@@ -227,7 +227,7 @@ pub const COMMANDS: &[Command] = &[
         "copy",
         "cp",
         "<image[@snap]> <new-image>",
-        &[SNAP, DEST, CREATE, "sparse-size no-progress"],
+        &[SNAP, DEST, CREATE, "snap-id sparse-size no-progress"],
         "copy an image's bytes",
     ),
     cmd(

@@ -58,10 +58,17 @@ pub async fn mv(call: &Call) -> Done {
     };
 
     let failed = "rbd: deferred delete error";
+    let mut is_mirrored = false;
     if let Ok(id) = directory::id_of(&pool, &names.image).await {
         holders::check(&pool, &id, rbd::holders::Command::Trash, failed).await?;
+        is_mirrored = matches!(rbd::mirror::pool::image(&pool, &id).await, Ok(Some(_)));
     }
-    removal::move_to_trash(&pool, &names.image, Duration::from_secs(delay)).await.tried(failed)
+
+    removal::move_to_trash(&pool, &names.image, Duration::from_secs(delay)).await.tried(failed)?;
+    if is_mirrored {
+        aside("rbd: the image's mirroring has ended; after a restore, enable it again");
+    }
+    Ok(())
 }
 
 /// `rbd trash list`

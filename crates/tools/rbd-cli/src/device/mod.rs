@@ -8,8 +8,10 @@ use crate::call::Call;
 use crate::fail::{Done, Fail, Tried, io_errno};
 use crate::print::{Fields, Form, Node, say, table};
 use crate::spec::{self, Names, Snap, Strict};
+use crate::undo::check_whole;
 use options::Options;
-use rbd::{LocalImage, Open, overrides};
+use rados::{Local, Pool};
+use rbd::{LocalImage, Open, holders, overrides};
 use runtime::say::aside;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
@@ -25,6 +27,9 @@ const DEFAULT_OPTIONS: &str = "rbd_default_map_options";
 const SPACES: [char; 7] = [' ', '\x0c', '\n', '\r', '\t', '\x0b', '\0'];
 /// How long an unmap lets udev or a file system close the device.
 const BUSY_PAUSE: Duration = Duration::from_millis(250);
+/// A map looks so often for the image's other clients, so that it outlasts a command such as a snapshot.
+const USER_CHECKS: usize = 10;
+const USER_PAUSE: Duration = Duration::from_millis(500);
 
 fn check_device_type(call: &Call) -> Done {
     match call.args.text("device-type") {
@@ -97,10 +102,21 @@ pub async fn map(call: &Call) -> Done {
         aside(&format!("rbd: warning: {name} is not supported"));
     }
 
-    let (defaults, features) = inspect(call, &names).await?;
+    let Inspected { pool, id, defaults, features } = inspect(call, &names).await?;
     let options = given.over(Options::for_map(&defaults).map_err(unparsed("default map"))?);
     let bus = Bus::at(SYSFS);
     let spec = image_spec(call, names);
+
+    // An image without the exclusive lock was made to be shared.
+    let is_mapped_here = bus.mappings().is_ok_and(|all| all.iter().any(|mapping| mapping.spec == spec));
+    if spec.snap == HEAD
+        && options.shares_writes()
+        && features & feature::EXCLUSIVE_LOCK != 0
+        && !is_mapped_here
+    {
+        check_unused(&pool, &id, &spec).await?;
+    }
+
     match add(call, &bus, &spec, &options) {
         Ok(mapping) => say(&mapping.node()),
         Err(fail) => {
@@ -117,20 +133,47 @@ pub async fn map(call: &Call) -> Done {
     }
 }
 
-/// An image's default options and its features.
-///
+/// Fails if another client keeps the image open. The exclusive lock would pass between the two machines, and
+/// their file systems would corrupt each other.
+async fn check_unused(pool: &Pool<Local>, id: &str, spec: &ImageSpec) -> Done {
+    for _ in 0..USER_CHECKS {
+        if !holders::has_live_user(pool, id).await.tried("rbd: failed to list the image's watchers")? {
+            return Ok(());
+        }
+        tokio::time::sleep(USER_PAUSE).await;
+    }
+
+    let text = format!(
+        "rbd: another client has image {spec} open; `rbd status` lists it. Close it there, or map with \
+         --read-only. An image for a cluster file system is made with --image-shared."
+    );
+    Err(Fail::new(Errno::EBUSY, text).and("rbd: map failed"))
+}
+
+/// What a mapping must know of its image.
+struct Inspected {
+    pool: Pool<Local>,
+    id: String,
+    /// Its default options.
+    defaults: String,
+    features: u64,
+}
+
 /// Not by `Call::with_image`: that catches SIGINT for good, and the user could not end a mapping that waits.
-async fn inspect(call: &Call, names: &Names) -> Result<(String, u64), Fail> {
+async fn inspect(call: &Call, names: &Names) -> Result<Inspected, Fail> {
     let pool = call.pool(names).await?;
     let image = LocalImage::open(&pool, &names.image, &Open { read_only: true, ..Open::default() }).await;
     let image = image.tried(&format!("rbd: error opening image {}", names.image))?;
     let features = image.header().features;
     let own = overrides::load(&pool, &rbd::names::header(image.id())).await;
+    let whole = if names.snap.is_empty() { check_whole(&image, "rbd: map failed").await } else { Ok(()) };
     image.close().await.tried("rbd: error closing the image")?;
+    whole?;
     call.follow_pool(&pool).await?;
 
     let own = own.tried("rbd: failed to read the image's options")?.remove(DEFAULT_OPTIONS);
-    Ok((own.unwrap_or_else(|| call.option(DEFAULT_OPTIONS)), features))
+    let defaults = own.unwrap_or_else(|| call.option(DEFAULT_OPTIONS));
+    Ok(Inspected { pool, id: image.id().to_owned(), defaults, features })
 }
 
 /// What to do about features that the kernel lacks; `None` when it does not tell which it has.

@@ -115,6 +115,11 @@ impl Options {
         self.0.values().any(|given| given == item)
     }
 
+    /// Whether the device writes, and hands the exclusive lock to any client that asks.
+    pub fn shares_writes(&self) -> bool {
+        !self.has("ro") && !self.has("exclusive")
+    }
+
     /// Whether the command waits for udev.
     pub fn waits_for_udev(&self) -> bool {
         !self.has("noudev")
