@@ -119,6 +119,11 @@ impl Timing {
         self.election * 5
     }
 
+    /// How long a restarted member waits for the voters that it reaches to show their logs.
+    pub(crate) fn probation(&self) -> Duration {
+        self.election * 5
+    }
+
     /// The lease as it is compared with a peer's.
     pub(crate) fn lease_us(&self) -> u64 {
         u64::try_from(self.lease.as_micros()).unwrap_or(u64::MAX)
@@ -185,6 +190,8 @@ pub enum Planted {
     IgnoresOldLeases,
     /// Entries are shown as soon as Raft commits them, whoever holds a lease.
     ShowsAtCommit,
+    /// A restarted member votes by its own log alone, which may be an old copy.
+    TrustsOwnLog,
 }
 
 /// The settings of a member.

@@ -67,7 +67,7 @@
 //!
 //! # Tests
 //!
-//! - `tests/sim.rs` (properties in `tests/sim/check.rs`): seeds with every fault, five planted bugs that they
+//! - `tests/sim.rs` (properties in `tests/sim/check.rs`): seeds with every fault, six planted bugs that they
 //!   find, failover times.
 //! - `tests/it/member.rs`: single steps.
 //! - `tests/it/hostile.rs`: a peer that says anything.
@@ -82,6 +82,7 @@ mod lease;
 mod log;
 mod machine;
 mod members;
+mod probation;
 mod snapshot;
 mod stall;
 mod view;

@@ -20,6 +20,7 @@ use crate::guard::{Fault, LocalState};
 use crate::lease::{FollowerLease, LeaderLeases};
 use crate::log::{MemLog, Point};
 use crate::members::PendingMembership;
+use crate::probation::Probation;
 use crate::snapshot::Offered;
 use crate::stall::Stall;
 use bytes::Bytes;
@@ -78,6 +79,8 @@ pub struct Quorum {
     election_at: Moment,
     /// Until when vote requests are dropped.
     promise_until: Moment,
+    /// Until this member has been current once.
+    probation: Option<Probation>,
     last_token: u64,
     last_number: u64,
     pending: VecDeque<Pending>,
@@ -105,6 +108,8 @@ pub struct Quorum {
     nudge: bool,
     /// Our store lost entries: whatever we say or vote could lose them for everybody.
     broken: bool,
+    /// Since then: when a leader last said that it has a majority without us.
+    dispensable_at: Option<Moment>,
     pub(crate) stable_since: Moment,
     stable: (u64, Vec<u64>),
     pub(crate) effects: Vec<Effect>,
@@ -158,6 +163,7 @@ impl Quorum {
             started: now,
             election_at,
             promise_until,
+            probation: Some(Probation::default()),
             last_token: 0,
             last_number: 0,
             pending: VecDeque::new(),
@@ -177,6 +183,7 @@ impl Quorum {
             fetching: None,
             nudge: false,
             broken: false,
+            dispensable_at: None,
             stable_since: now,
             stable: (0, Vec::new()),
             effects: Vec::new(),
@@ -192,6 +199,7 @@ impl Quorum {
     /// The one entry: takes an event, gives what must be done.
     pub fn handle(&mut self, now: Moment, event: Event) -> Vec<Effect> {
         if self.broken {
+            self.overhear(now, &event);
             return Vec::new();
         }
 
@@ -216,7 +224,7 @@ impl Quorum {
                 self.settle();
                 self.compact(index);
             }
-            Event::PeerUp(_) => {}
+            Event::PeerUp(id) => self.peer_up(id),
             Event::PeerDown(id) => self.peer_down(id),
             Event::Snapshot { index, offer } => self.offer_snapshot(index, offer),
             Event::Fetched(index) => self.fetched(index),
@@ -227,7 +235,19 @@ impl Quorum {
         }
 
         self.settle();
+        if self.probation.is_some() && self.readable(self.now) {
+            self.probation = None;
+        }
         std::mem::take(&mut self.effects)
+    }
+
+    fn overhear(&mut self, now: Moment, event: &Event) {
+        if let Event::Message { data, .. } = event
+            && let Ok(env) = crate::codec::decode_envelope(data)
+            && env.quorum.iter().filter(|id| **id != self.id).count() > self.conf().voters.len() / 2
+        {
+            self.dispensable_at = Some(now);
+        }
     }
 
     /// When [`Event::Tick`] is due at the latest.
@@ -384,7 +404,7 @@ impl Quorum {
                 self.broken |= lost && (leader == 0 || leader == m.from);
                 return self.fault(f);
             }
-            if self.must_ignore(&m) {
+            if self.doubts_election(&m) || self.must_ignore(&m) {
                 return;
             }
 
@@ -469,6 +489,23 @@ impl Quorum {
         Ok(())
     }
 
+    /// True for a message that would bring a candidate forward which [`Probation`] doubts, be it ourselves.
+    fn doubts_election(&mut self, m: &Message) -> bool {
+        let Some(probation) = &mut self.probation else { return false };
+        let log = &self.raw.raft.raft_log;
+        let candidate = match m.get_msg_type() {
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote => {
+                probation.note_log(m.from, (m.log_term, m.index));
+                (m.log_term, m.index)
+            }
+            MessageType::MsgRequestPreVoteResponse if !m.reject => (log.last_term(), log.last_index()),
+            _ => return false,
+        };
+
+        let others = self.raw.store().conf.voters.iter().copied().filter(|id| *id != m.from);
+        probation.doubts(candidate, others, self.now) && !planted!(self.cfg, TrustsOwnLog)
+    }
+
     /// Keeps our promise to the leader; otherwise lets the library judge a vote request by log and term
     /// alone.
     fn must_ignore(&mut self, m: &Message) -> bool {
@@ -516,7 +553,16 @@ impl Quorum {
         self.effects.push(Effect::InstallSnapshot { index, members });
     }
 
+    fn peer_up(&mut self, id: NodeId) {
+        if let Some(probation) = &mut self.probation {
+            probation.reached(id.0, self.now.plus(self.cfg.timing.probation()));
+        }
+    }
+
     fn peer_down(&mut self, id: NodeId) {
+        if let Some(probation) = &mut self.probation {
+            probation.lost(id.0);
+        }
         self.raw.report_unreachable(id.0);
         self.raw.report_snapshot(id.0, SnapshotStatus::Failure);
     }
@@ -912,6 +958,11 @@ impl Quorum {
     /// This member has a vote.
     pub fn votes(&self) -> bool {
         self.is_voter(self.id)
+    }
+
+    /// After [`Fault::LogLost`]: true if the others can admit this member under a new identity.
+    pub fn is_dispensable(&self, now: Moment) -> bool {
+        self.dispensable_at.is_some_and(|at| now.since(at) < self.cfg.timing.election / 2)
     }
 
     /// All members.

@@ -211,6 +211,44 @@ fn a_store_that_goes_back_is_replaced_or_catches_up() {
     assert!(replaced > 0 || testkit::is_replay());
 }
 
+/// Two of three commit while the third is cut off. All lose power, and one of the two gets an old store.
+fn run_with_old_decider(seed: u64, planted: Planted) -> Result<(), String> {
+    caught(|| {
+        let mut w = World::new(seed, 3, planted, false);
+        w.no_faults = true;
+        w.run(5 * SEC);
+
+        let leader = w.nodes.iter().position(|n| n.leads).expect("somebody leads after four seconds");
+        let lagging = (leader + 1) % 3;
+        let old = (leader + 2 * (seed as usize % 2)) % 3;
+        let copy = w.nodes[old].disk.clone();
+        for slot in 0..3 {
+            w.net.cut.extend([(lagging, slot), (slot, lagging)]);
+        }
+        w.run(8 * SEC);
+
+        for slot in 0..3 {
+            w.crash(slot);
+            let off = w.rng.range(SEC / 10, SEC);
+            w.start_later(slot, off);
+        }
+        w.nodes[old].disk = copy;
+        w.net.cut.clear();
+
+        let before = w.checks.writes;
+        w.run(22 * SEC);
+        w.checks.failure.take().or_else(|| w.unwell(before)).map_or(Ok(()), Err)
+    })
+}
+
+#[test]
+fn a_store_that_goes_back_elects_nobody_past_a_member_that_has_its_entries() {
+    for seed in testkit::seeds(0..6) {
+        assert_eq!(run_with_old_decider(seed, Planted::None), Ok(()), "seed {seed}");
+    }
+    assert!((0..6).any(|seed| run_with_old_decider(seed, Planted::TrustsOwnLog).is_err()));
+}
+
 /// Milliseconds of virtual time without an acknowledged write after `harm` was done to the leader of three.
 fn outage_ms(seed: u64, harm: fn(&mut World, usize)) -> u64 {
     let mut w = World::new(seed, 3, Planted::None, false);

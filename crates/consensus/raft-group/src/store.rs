@@ -46,7 +46,7 @@ use std::time::Instant;
 use tokio::sync::mpsc as async_mpsc;
 
 pub(crate) use repair::NeedsRepair;
-pub use repair::{open_or_replace, restart_if_damaged};
+pub use repair::{damaged_copies, open_or_replace, restart_if_damaged};
 
 /// Keys of the state machine.
 pub(crate) const KV: TableDefinition<&str, &[u8]> = TableDefinition::new("kv");

@@ -41,6 +41,11 @@ impl MemoryStore {
         Loaded { meta: self.meta.clone(), entries, applied: self.applied }
     }
 
+    /// The index of the last entry that it holds, in its log or in its state.
+    pub fn last_index(&self) -> u64 {
+        self.entries.last_key_value().map_or(self.applied, |(index, _)| *index)
+    }
+
     /// Makes a write durable, and gives the reports for the member.
     pub fn write<C, E>(&mut self, write: &Write) -> Vec<Input<C, E>> {
         match write {

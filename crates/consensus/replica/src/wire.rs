@@ -386,6 +386,7 @@ pub fn fuzz<C: Encode + Decode + core::fmt::Debug>(m: &Message) {
     let _ = m.decode::<PartRequest>();
     let _ = m.decode::<Part>();
     let _ = m.decode::<ScrubMessage>();
+    let _ = m.decode::<Retired>();
 
     if let Ok(f) = m.decode::<Forward<C>>() {
         let again = Message::new(&f, Features::ALL).decode::<Forward<C>>().expect("what was encoded decodes");

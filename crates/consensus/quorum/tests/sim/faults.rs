@@ -161,7 +161,8 @@ impl World {
         }
     }
 
-    /// The member restarts on an old copy of its store, under the same identity.
+    /// The member restarts on an old copy of its store, under the same identity. Any fault may follow, so the
+    /// others must have its entries.
     pub fn take_a_store_back(&mut self, slot: usize, lasts: u64) {
         let members = self.nodes[slot].q.as_ref().map(|q| q.members()).unwrap_or_default();
         if !self.whole() || members.len() < 3 {

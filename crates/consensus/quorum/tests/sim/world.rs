@@ -5,7 +5,8 @@
 //! processes; clocks with other origins after each start and speeds up to 2 % apart; lost stores (one at a
 //! time: more is lost data, by anybody's rules); members added and removed.
 //! A store that rots is refused by its checksums, and so is a lost one. A store may also go back to an old
-//! copy, unless it alone decides for an entry: that, too, is lost data.
+//! copy. If an entry then lies on a minority only, that minority must stay within reach: the others cannot
+//! tell this run from one in which the entry never was, and in which they must go on.
 
 use crate::check::{Checks, State};
 use bytes::Bytes;
@@ -373,12 +374,24 @@ impl World {
                 let id = n.id;
                 self.note(|| format!("{id:?} starts"));
                 self.handle(slot, Event::Tick);
+                for peer in self.peers_of(slot) {
+                    self.handle(slot, Event::PeerUp(self.nodes[peer].id));
+                    self.handle(peer, Event::PeerUp(id));
+                }
             }
             Err(e) => {
                 let id = n.id;
                 self.checks.fail(format!("{id:?} cannot start: {e}"));
             }
         }
+    }
+
+    /// The running members with which this one can have sessions.
+    fn peers_of(&self, slot: usize) -> Vec<usize> {
+        let is_cut =
+            |peer: usize| self.net.cut.contains(&(slot, peer)) || self.net.cut.contains(&(peer, slot));
+        let is_peer = |peer: &usize| *peer != slot && self.nodes[*peer].up(self.t) && !is_cut(*peer);
+        (0..self.nodes.len()).filter(is_peer).collect()
     }
 
     /// Power loss: of the transactions under way, the first few are durable.
@@ -394,6 +407,9 @@ impl World {
         n.syncing = 0;
         n.q = None;
         n.leads = false;
+        for peer in self.peers_of(slot) {
+            self.handle(peer, Event::PeerDown(id));
+        }
     }
 
     /// The store is gone; the monitor comes back as somebody new.

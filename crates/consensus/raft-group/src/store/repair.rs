@@ -81,10 +81,18 @@ pub fn open_or_replace(
     open(data, name, new_id, newest)
 }
 
+fn copies(data: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..=COPIES_MAX).map(|n| data.join(format!("store.db.damaged-{n}")))
+}
+
+/// The number of replaced stores that the operator has not removed yet.
+pub fn damaged_copies(data: &Path) -> usize {
+    copies(data).filter(|copy| copy.exists()).count()
+}
+
 /// Returns the folder with the damaged files. A crash leaves the damaged store or the blank one.
 fn replace(data: &Path, keys: &Stored, id: NodeId) -> anyhow::Result<PathBuf> {
-    let mut copies = (1..=COPIES_MAX).map(|n| data.join(format!("store.db.damaged-{n}")));
-    let Some(copy) = copies.find(|copy| !copy.exists()) else {
+    let Some(copy) = copies(data).find(|copy| !copy.exists()) else {
         bail!("{COPIES_MAX} stores were damaged here before. Check the disk, then remove store.db.damaged-*");
     };
 

@@ -223,6 +223,8 @@ pub struct Member<M: Machine> {
     /// Sessions of members that were removed for good. Nothing on them counts.
     retired_sessions: BTreeSet<u64>,
     scrubs: Scrubs,
+    /// The store lacks entries that it has acknowledged: when this member ends, and the reason.
+    lost_entries: Option<(Moment, String)>,
     queue: VecDeque<Work<M::Client, M::Event>>,
     outputs: Vec<Output<M::Effect>>,
 }
@@ -266,6 +268,7 @@ impl<M: Machine> Member<M> {
             outdated: BTreeSet::new(),
             retired_sessions: BTreeSet::new(),
             scrubs: Scrubs::new(now.steady, loaded.applied),
+            lost_entries: None,
             queue: VecDeque::new(),
             outputs: Vec::new(),
         })
@@ -325,7 +328,7 @@ impl<M: Machine> Member<M> {
 
     /// When [`Input::Tick`] is due.
     pub fn deadline(&self, now: Moment) -> Moment {
-        let far = now.plus(DEADLINE_MAX);
+        let far = self.lost_entries.as_ref().map_or(now.plus(DEADLINE_MAX), |(due, _)| *due);
         if self.out.is_some() { far } else { self.quorum.deadline().min(far) }
     }
 
@@ -412,6 +415,7 @@ impl<M: Machine> Member<M> {
         self.request_join();
         self.maybe_found();
         self.log_if_ignored();
+        self.end_if_entries_are_lost();
     }
 
     fn machine_event(&mut self, event: Event<M::Client, M::Event>) {

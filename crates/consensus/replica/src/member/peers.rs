@@ -276,6 +276,16 @@ impl<M: Machine> Member<M> {
         }
 
         self.ignored_log_due = Some(now.plus(IGNORED_LOG_INTERVAL));
+        let blank =
+            Vec::from_iter(self.heard.all().filter(|h| !h.belongs).map(|h| h.name.as_str())).join(", ");
+        if !blank.is_empty() {
+            let line = format!(
+                "has no quorum, and the stores of {blank} are blank. KEEP this store, which may be the last. \
+                 If no other member can return, go on from this one: see \"A majority is lost\" in the manual"
+            );
+            return self.log(LogLevel::Error, line);
+        }
+
         let reached = Vec::from_iter(self.reached.iter().map(String::as_str)).join(", ");
         let line = format!(
             "reaches {reached}, but no leader speaks to it. If it was removed from the quorum while it was \

@@ -110,14 +110,9 @@ impl<M: Machine> Member<M> {
             quorum::Effect::Fault(f) => {
                 self.log(LogLevel::Error, format!("quorum: {f}"));
                 match f {
-                    // With fewer voters, the others could not admit a new identity.
-                    quorum::Fault::LogLost { .. } if self.voters().len() >= 3 => {
-                        self.condemn_store(f.to_string())
-                    }
+                    quorum::Fault::LogLost { .. } => self.note_lost_entries(f.to_string()),
                     // Of two histories, ours may be the right one.
-                    quorum::Fault::LogLost { .. } | quorum::Fault::Diverged { .. } => {
-                        self.broken(f.to_string())
-                    }
+                    quorum::Fault::Diverged { .. } => self.broken(f.to_string()),
                     _ => {}
                 }
             }

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The first scrub comes this soon after the start, so that frequent restarts do not prevent all scrubs.
-const FIRST_SCRUB: Duration = Duration::from_secs(600);
+/// A new leader, and one that has found a fault without a repair, also wait only this long after the last.
+const SOON: Duration = Duration::from_secs(600);
 /// How long the leader waits for a member's answer.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -24,9 +25,10 @@ struct Round {
 }
 
 pub(super) struct Scrubs {
-    started: Moment,
-    /// When this member last took part in a scrub.
-    last: Option<Moment>,
+    /// When this member last took part in a scrub, or else when it started.
+    last: Moment,
+    /// It has led a scrub since its election, and that one has left no fault.
+    is_all_well: bool,
     /// An operator has asked for a scrub.
     pub is_wanted: bool,
     rounds: u64,
@@ -39,7 +41,15 @@ pub(super) struct Scrubs {
 
 impl Scrubs {
     pub fn new(started: Moment, stored: u64) -> Scrubs {
-        Scrubs { started, last: None, is_wanted: false, rounds: 0, round: None, stored, request: None }
+        Scrubs {
+            last: started,
+            is_all_well: false,
+            is_wanted: false,
+            rounds: 0,
+            round: None,
+            stored,
+            request: None,
+        }
     }
 
     fn is_due(&self, now: Moment, interval: Duration) -> bool {
@@ -47,10 +57,7 @@ impl Scrubs {
             return false;
         }
 
-        match self.last {
-            Some(last) => now.since(last) >= interval,
-            None => now.since(self.started) >= interval.min(FIRST_SCRUB),
-        }
+        now.since(self.last) >= if self.is_all_well { interval } else { interval.min(SOON) }
     }
 }
 
@@ -76,7 +83,7 @@ impl<M: Machine> Member<M> {
     }
 
     fn request_check(&mut self, round: u64, index: u64) {
-        self.scrubs.last = Some(self.now.steady);
+        self.scrubs.last = self.now.steady;
         self.scrubs.request = Some((round, index));
         self.check_if_reached();
     }
@@ -86,6 +93,7 @@ impl<M: Machine> Member<M> {
         if !self.info.leads {
             self.scrubs.round = None;
             self.scrubs.is_wanted = false;
+            self.scrubs.is_all_well = false;
             return;
         }
 
@@ -129,6 +137,7 @@ impl<M: Machine> Member<M> {
         let report = ScrubReport::new(&names, &round.answers);
         self.log(if report.faulty.is_empty() { LogLevel::Info } else { LogLevel::Error }, report.line());
 
+        self.scrubs.is_all_well = report.has_majority || report.faulty.is_empty();
         if report.has_majority {
             for voter in voters {
                 let Some(why) = report.faulty.get(&voter.name).cloned() else { continue };
@@ -174,8 +183,23 @@ impl<M: Machine> Member<M> {
         }
     }
 
+    /// The quorum's machine is silent from now on, and so is any other whose store has gone back. The
+    /// leader's list of active voters shows that only after a while.
+    pub(super) fn note_lost_entries(&mut self, why: String) {
+        let due = self.now.steady.plus(self.cfg.quorum.timing.election * 2);
+        self.lost_entries.get_or_insert((due, why));
+    }
+
+    /// Without a majority beside it, nobody could admit a blank store. The member then only ends. After its
+    /// restart the next leader sends it the entries.
+    pub(super) fn end_if_entries_are_lost(&mut self) {
+        let now = self.now.steady;
+        let Some((_, why)) = self.lost_entries.take_if(|(due, _)| *due <= now) else { return };
+        if self.quorum.is_dispensable(now) { self.condemn_store(why) } else { self.broken(why) }
+    }
+
     /// Ends this member. Its program replaces the store, and joins again under a new identity.
-    pub(super) fn condemn_store(&mut self, why: String) {
+    fn condemn_store(&mut self, why: String) {
         self.write(Write::MarkDamaged(why.clone()));
         self.broken(why);
     }

@@ -314,3 +314,35 @@ fn a_voter_that_the_others_ignore_says_once_why_that_may_be() {
     a.give(Input::Reached("b".into()));
     assert_eq!(advice_of_a_minute(&mut a), 1);
 }
+
+#[test]
+fn a_voter_beside_blank_members_is_not_told_to_give_up_its_store() {
+    let members = [(US, "a"), (NodeId(6), "b"), (NodeId(7), "c")].map(|(id, name)| (id, name.to_owned()));
+    let loaded = Loaded { meta: quorum::bootstrap_meta(US, &members), entries: vec![], applied: 1 };
+    let mut a = Alone::started(&["a", "b", "c"], &loaded, Obedient);
+    a.give(Input::Reached("b".into()));
+    a.give(Input::Heard(1, message(&Hello { name: "b".into(), node: 9, reads: 1, ..Hello::default() })));
+
+    let outputs = Vec::from_iter((0..600).flat_map(|_| a.give(Input::Tick)));
+    let says = |text| outputs.iter().any(|o| matches!(o, Output::Log(_, line) if line.contains(text)));
+    assert!(says("KEEP this store") && !says("needs a new store"));
+}
+
+#[test]
+fn a_scrub_is_repeated_soon_only_while_a_fault_is_not_repaired() {
+    let mut a = Alone::new(Deriving);
+    let scrub_after = |a: &mut Alone<Deriving>, minutes: u64| {
+        a.ms += minutes * 60_000;
+        a.give(Input::Tick).into_iter().find_map(|output| match output {
+            Output::Write(Write::Scrub(round)) => Some(round),
+            _ => None,
+        })
+    };
+
+    let round = scrub_after(&mut a, 10).expect("the first scrub");
+    a.give(Input::Scrubbed(round, Err("rot".to_owned())));
+
+    let round = scrub_after(&mut a, 10).expect("another one after a fault");
+    a.give(Input::Scrubbed(round, Ok(Sum::default())));
+    assert_eq!(scrub_after(&mut a, 10), None);
+}
