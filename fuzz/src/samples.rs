@@ -61,6 +61,12 @@ pub fn mon_records() -> Vec<Vec<u8>> {
     own.iter().map(|b| b.to_vec()).chain(mon_core::wire::samples()).collect()
 }
 
+pub fn mon_rejoin() -> Vec<Vec<u8>> {
+    let rejoin =
+        mon_core::Rejoin::of(&mon_core::testing::World::new(0).core).expect("it has the monitors' key");
+    vec![denc::to_bytes(&rejoin, Features::ALL).to_vec()]
+}
+
 /// CephFS's records and replies' parts, each for every decoder that takes it, or takes what it holds.
 pub fn fs_records() -> Vec<Vec<u8>> {
     let reply = |sample: &Vec<u8>| {

@@ -89,6 +89,7 @@ pub const ALL: &[Target] = &[
     },
     Target { name: "mon_peers", run: Quiet(mon_core::wire::fuzz), samples: mon_core::wire::samples },
     Target { name: "mon_records", run: Quiet(mon_records), samples: samples::mon_records },
+    Target { name: "mon_rejoin", run: Quiet(mon_rejoin), samples: samples::mon_rejoin },
     Target { name: "rebuild", run: Telling(rebuild::run), samples: rebuild::samples },
     Target { name: "osd_ops", run: Quiet(osd_ops::fuzz::fuzz_ops), samples: samples::osd_ops },
     Target {
@@ -201,6 +202,11 @@ pub const ALL: &[Target] = &[
     },
     Target { name: "fs_records", run: Quiet(fs_types::fuzz::fuzz_record), samples: samples::fs_records },
     Target {
+        name: "fs_journal",
+        run: Quiet(mds_store::fuzz::fuzz_padding),
+        samples: mds_store::fuzz::samples,
+    },
+    Target {
         name: "fs_subvolume",
         run: Quiet(fs_volumes::fuzz::fuzz_meta),
         samples: fs_volumes::fuzz::samples,
@@ -272,6 +278,13 @@ fn mon_records(data: &[u8]) {
 
     if let Ok(p) = replica::Proposal::from_bytes(&b) {
         assert_eq!(replica::Proposal::from_bytes(&p.to_bytes()).as_ref(), Ok(&p));
+    }
+}
+
+/// The file from which a monitor makes a blank store.
+fn mon_rejoin(data: &[u8]) {
+    if let Ok(rejoin) = denc::from_bytes::<mon_core::Rejoin>(&Bytes::copy_from_slice(data)) {
+        let _ = rejoin.blank_keys(mon_core::MonConfig::default(), &cephx::env::testing::TestEnv::new(1));
     }
 }
 

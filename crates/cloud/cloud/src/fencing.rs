@@ -138,8 +138,8 @@ impl Leadership {
         Ok(client)
     }
 
-    /// Does a job's work as a user, such as changing the blocklist. The monitors take that from a blocklisted
-    /// client, too. So the storage must first confirm that this cloud is not superseded.
+    /// Does a job's work as a user, such as changing the blocklist. Ceph's monitors take that from a
+    /// blocklisted client, too. So the storage must first confirm that this cloud is not superseded.
     pub async fn run_as<T, F>(
         &self,
         account: &Account,

@@ -332,7 +332,7 @@ impl MonCore {
             MonEvent::Scrubbed(report) => self.volatile.last_scrub.ended(&self.view, report),
             MonEvent::Routed(id, msg) => self.routed(id, msg),
             MonEvent::JoinRequested { name, node, addrs } => self.on_join_request(&name, node, addrs),
-            MonEvent::Announced { name, reads } => drop(self.volatile.announced.insert(name, reads)),
+            MonEvent::Announced { name, reads } => self.announced(name, reads),
             MonEvent::Members(names) => self.members_changed(&names),
             MonEvent::Expelled => self.expelled(),
             MonEvent::MemberRefused { name, why } => self.member_refused(&name, &why),

@@ -43,6 +43,7 @@ mod mon;
 mod osd;
 mod periodic;
 mod rebuild;
+mod rejoin;
 mod response;
 mod run;
 mod session;
@@ -63,8 +64,10 @@ pub use event::{
 };
 pub use mgr::commands::BUILT_IN_MODULES;
 pub use mkfs::{MkfsConfig, mkfs, mkfs_at};
+pub use mon::DAMAGED_STORES_KEY;
 pub use mon::injection::{InjectError, StoredMonMap};
 pub use rebuild::{MapSegment, RebuildConfig, RebuildError, Rebuilt, rebuild, stock_caps};
+pub use rejoin::Rejoin;
 pub use replica::{Batch, Proposal};
 #[cfg(feature = "planted")]
 pub use state::Planted;

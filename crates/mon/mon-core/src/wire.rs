@@ -6,11 +6,14 @@ use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use messages::Message;
 use replica::wire::{Forward, Hello, Join, Route, text};
+use replica::{ScrubMessage, Sum};
 use std::collections::BTreeMap;
 use types::{AddrVec, EntityName, Utime};
 
 /// Log lines in one message.
 const LOG_MAX: usize = 1000;
+/// The messages between members have so many kinds, from 0x4100 on.
+const KINDS: u8 = 16;
 
 /// The leader looks at a member, which answers with [`ProbeReply`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -197,7 +200,7 @@ pub fn fuzz(data: &[u8]) {
     let Some((kind, rest)) = data.split_first() else { return };
     let bytes = Bytes::copy_from_slice(rest);
     let mut m = Message { front: bytes.clone(), data: bytes, ..Message::default() };
-    m.header.kind = 0x4100 + u16::from(kind % 11);
+    m.header.kind = 0x4100 + u16::from(kind % KINDS);
     m.header.version = 1;
     m.header.compat = 1;
     replica::wire::fuzz::<Peer>(&m);
@@ -248,8 +251,12 @@ pub fn samples() -> Vec<Vec<u8>> {
             Features::ALL,
         ),
         replica::Proposal { version: 7, batch }.to_bytes(),
+        denc::to_bytes(&ScrubMessage::Request { round: 1, index: 2 }, Features::ALL),
+        denc::to_bytes(&ScrubMessage::Reply { round: 1, checked: Ok(Sum::default()) }, Features::ALL),
+        denc::to_bytes(&ScrubMessage::Reply { round: 1, checked: Err("rot".into()) }, Features::ALL),
+        denc::to_bytes(&ScrubMessage::Repair { node: 9, why: "rot".into() }, Features::ALL),
     ];
-    let with_kind = fronts.iter().map(|f| [&[0u8][..], f].concat());
+    let with_kind = (0..KINDS).flat_map(|kind| fronts.iter().map(move |f| [&[kind][..], f].concat()));
     fronts.iter().map(|f| f.to_vec()).chain(with_kind).collect()
 }
 
@@ -258,7 +265,6 @@ mod tests {
     use super::*;
     use messages::{MsgHeader, Payload};
     use replica::wire::{Gone, Piece, QuorumBytes, Standing};
-    use replica::{ScrubMessage, Sum};
     use types::EntityType;
 
     fn whole_or_nothing<P: Payload + core::fmt::Debug>(p: &P) {

@@ -51,6 +51,13 @@ pub fn inject(config: &Config, path: &str, is_sure: bool) -> anyhow::Result<()> 
     );
 
     if opened.loaded.applied == 0 {
+        ensure!(
+            opened.may_bootstrap
+                || stored.map().mons.keys().all(|other| map.mons.contains_key(other))
+                || is_sure,
+            "mon.{name} has a blank store, so the cluster cannot go on from it. Inject the map into a \
+             monitor that was in the quorum. To change it anyway, pass --yes-i-really-mean-it"
+        );
         return store::amend(&db, &stored.replace(map), None);
     }
 

@@ -4,24 +4,16 @@
 use crate::setup::core_config;
 use anyhow::Context;
 use bytes::Bytes;
-use cephx::EntityAuth;
-use cephx::proto::AuthName;
-use denc::{Decoder, Encoder, Features};
-use mon_core::{MkfsConfig, MonCore};
+use denc::Features;
+use mon_core::{MonCore, Rejoin};
 use replica::Stored;
 use runtime::output::OutputFile;
 use runtime::{Config, System};
 use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use types::EntityType;
-use types::monmap::MonMap;
 
 const NAME: &str = "rejoin";
-
-fn monitors() -> AuthName {
-    AuthName::new(EntityType::MON, "")
-}
 
 /// The keys of a blank store. Nothing without the file, or if the other monitors are no majority.
 pub fn blank_keys(folder: &Path, config: &Config) -> anyhow::Result<Option<Stored>> {
@@ -32,17 +24,12 @@ pub fn blank_keys(folder: &Path, config: &Config) -> anyhow::Result<Option<Store
         read => Bytes::from(read.with_context(name)?),
     };
 
-    let mut decoder = Decoder::new(&bytes);
-    let (_, mut d) = decoder.open(NAME, 1).with_context(name)?;
-    let monmap: MonMap = d.get().with_context(name)?;
-    let key: EntityAuth = d.get().with_context(name)?;
-    if monmap.mons.len() < 3 {
+    let rejoin: Rejoin = denc::from_bytes(&bytes).with_context(name)?;
+    if rejoin.monmap.mons.len() < 3 {
         return Ok(None);
     }
 
-    let keyring = vec![(monitors(), key)];
-    let blank = MkfsConfig { fsid: monmap.fsid, monmap, keyring, options: core_config(config) };
-    mon_core::mkfs(&blank, &System).map(Some).map_err(anyhow::Error::msg)
+    rejoin.blank_keys(core_config(config), &System).map(Some).map_err(anyhow::Error::msg)
 }
 
 /// Keeps the file current while a monitor runs.
@@ -59,14 +46,8 @@ impl RejoinFile {
 
     /// The monitor can serve without the file, so a failure is only logged.
     pub fn follow(&mut self, core: &MonCore) {
-        let Some(key) = core.auth().entity(&monitors()) else { return };
-        let mut e = Encoder::new(Features::ALL);
-        e.versioned(1, 1, |e| {
-            e.put(core.monmap());
-            e.put(&key);
-        });
-
-        let content = e.finish();
+        let Some(rejoin) = Rejoin::of(core) else { return };
+        let content = denc::to_bytes(&rejoin, Features::ALL);
         if content == self.written {
             return;
         }

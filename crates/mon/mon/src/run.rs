@@ -8,7 +8,7 @@ use crate::setup::core_config;
 use crate::shell::{Shell, Side};
 use anyhow::{Context, ensure};
 use mgr::Report;
-use mon_core::{MemberReport, MonCore, MonEvent, Role as MonRole};
+use mon_core::{DAMAGED_STORES_KEY, MemberReport, MonCore, MonEvent, Role as MonRole};
 use net::{Messenger, MessengerConfig, Policy};
 use raft_group::{RaftGroup, quorum_config, store};
 use replica::{Machine, MemberConfig};
@@ -20,15 +20,18 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use types::{AddrType, EntityName, EntityType};
+use types::{AddrType, AddrVec, EntityName, EntityType};
 
 /// What `ceph mon metadata` shows of this host.
-fn metadata() -> BTreeMap<String, String> {
+fn metadata(damaged_stores: usize) -> BTreeMap<String, String> {
     let mut all = runtime::host::metadata();
     all.insert("compression_algorithms".to_owned(), "none, snappy, zlib, zstd, lz4".to_owned());
     all.insert(levels::METADATA_KEY.to_owned(), MonCore::NEWEST_LEVEL.to_string());
     // (A monitor does not say on which devices it lives.)
     all.extend(["device_ids", "device_paths", "devices"].map(|key| (key.to_owned(), String::new())));
+    if damaged_stores > 0 {
+        all.insert(DAMAGED_STORES_KEY.to_owned(), damaged_stores.to_string());
+    }
     all
 }
 
@@ -44,7 +47,22 @@ struct Monitor {
     shell: Rc<Shell>,
     /// Its listeners: the monitor's and the manager's.
     messengers: [Messenger; 2],
+    mgr_addrs: AddrVec,
     data: PathBuf,
+}
+
+impl Monitor {
+    /// Tells the core about this process.
+    fn report(&self, damaged_stores: usize) {
+        let name = self.shell.raft_group().machine().name().to_owned();
+        let report = MemberReport {
+            name,
+            metadata: metadata(damaged_stores),
+            mgr_addrs: self.mgr_addrs.clone(),
+            ..MemberReport::default()
+        };
+        self.shell.event(MonEvent::MemberReport(report));
+    }
 }
 
 /// Runs the monitor until it stops. An error is a failed start or a failed store.
@@ -110,7 +128,7 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     drop(opened.loaded);
 
     let shell = Shell::new(raft_group, env, auth, reports);
-    shell.check_store_usage(&data)?;
+    shell.check_store_usage(&data, true)?;
 
     let lean = |cfg: MessengerConfig| MessengerConfig { lean: true, ..cfg };
     let mon_cfg = lean(MessengerConfig::new(EntityName::mon(rank as i64), 0));
@@ -145,16 +163,12 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let mgr_addrs = mgr
         .bind_within(&runtime::listen::any_port(config, ip), runtime::listen::ports(config, ip)?)
         .with_context(|| format!("cannot listen on {ip} as manager"))?;
-    shell.event(MonEvent::MemberReport(MemberReport {
-        name: name.clone(),
-        metadata: metadata(),
-        mgr_addrs,
-        ..MemberReport::default()
-    }));
 
-    shell.raft_group().start();
+    let monitor = Monitor { shell, messengers: [mon, mgr], mgr_addrs, data };
+    monitor.report(store::damaged_copies(&monitor.data));
+    monitor.shell.raft_group().start();
     tracing::info!("mon.{name} listens at {addrs}");
-    Ok(Monitor { shell, messengers: [mon, mgr], data })
+    Ok(monitor)
 }
 
 async fn event_loop(
@@ -173,6 +187,7 @@ async fn event_loop(
     let mut metrics = Metrics::default();
     let mut release_file = ReleaseFile::new(data);
     let mut rejoin_file = RejoinFile::new(data);
+    let mut damaged_stores = store::damaged_copies(data);
     let mut clock = StepDetector::default();
     let mut quorum = std::pin::pin!(shell.raft_group().run());
     loop {
@@ -191,7 +206,13 @@ async fn event_loop(
                 release_file.follow(shell.min_mon_release());
                 rejoin_file.follow(&shell.raft_group().machine());
             }
-            _ = store.tick() => shell.check_store_usage(data)?,
+            _ = store.tick() => {
+                shell.check_store_usage(data, false)?;
+                let count = store::damaged_copies(data);
+                if std::mem::replace(&mut damaged_stores, count) != count {
+                    monitor.report(count);
+                }
+            }
             Some(report) = reports.recv() => shell.reported(report),
             signal = open.signals.next() => match signal {
                 DaemonSignal::Stop => {

@@ -36,6 +36,9 @@ use types::{AddrVec, EntityType, Errno, Utime};
 /// So much is gathered for the end of a batch of callbacks; more is written at once.
 const UNWRITTEN_MAX: usize = 1 << 20;
 
+/// With so many bytes available, a running monitor does not stop at `mon_data_avail_crit`.
+const AVAILABLE_MIN: u64 = 256 << 20;
+
 /// An answer of a local command: code, status text, output.
 pub type LocalAnswer = (i32, String, bytes::Bytes);
 
@@ -346,11 +349,16 @@ impl Shell {
         self.answers.borrow_mut().remove(&token).unwrap_or_else(not_durable)
     }
 
-    /// Looks at the store and its file system, and tells the core. Fails if the monitor must stop for lack of
-    /// space.
-    pub fn check_store_usage(&self, mon_data: &std::path::Path) -> anyhow::Result<()> {
+    /// Looks at the store and its file system, and tells the core. Fails if the monitor lacks the space to
+    /// start, or to go on.
+    pub fn check_store_usage(&self, mon_data: &std::path::Path, is_starting: bool) -> anyhow::Result<()> {
         let store = self.raft_group.store_state(mon_data);
-        if let Some(why) = self.core().lack_of_space(&store) {
+
+        // Equal hosts fill alike, so a percentage alone would stop a whole quorum that has gigabytes left.
+        let is_nearly_full = store.avail_bytes < AVAILABLE_MIN.max(2 * store.store_bytes);
+        if (is_starting || is_nearly_full)
+            && let Some(why) = self.core().lack_of_space(&store)
+        {
             anyhow::bail!(why);
         }
 

@@ -19,9 +19,9 @@ use messages::{
 };
 use mgr_core::ManagerEffects;
 use serde_json::{Value, json};
-use types::Errno;
 use types::bounds::cut;
 use types::logentry::LogPrio;
+use types::{EntityAddr, Errno, OsdMap};
 
 /// The command that describes all others; it has no row.
 const DESCRIPTIONS: &str = "get_command_descriptions";
@@ -102,6 +102,20 @@ fn is_about_keys(cmd: &[String]) -> bool {
             || a.prefix.starts_with("fs authorize")
             || row(&a.prefix).is_some_and(|r| r.module == "auth")
     })
+}
+
+/// True if a blocklisted process asks to remove another's entry. It has lost its role, and its successor may
+/// rely on that entry. An entry for its whole host does not count, so an operator there can remove that.
+fn is_unfencing_while_fenced(map: &OsdMap, peer: &Peer, request: &CommandRequest) -> bool {
+    if request.prefix != "osd blocklist" || request.text("blocklistop") != "rm" {
+        return false;
+    }
+
+    let is_listed = |own: &EntityAddr| {
+        map.blocklist.keys().any(|entry| (entry.sock, entry.nonce) == (own.sock, own.nonce))
+    };
+    let is_named = |own: &EntityAddr| request.text("addr").ends_with(&format!("/{}", own.nonce));
+    peer.addrs.0.iter().any(|own| own.nonce != 0 && is_listed(own) && !is_named(own))
 }
 
 /// The refusal that takes the place of an answer, if that kind of answer can refuse.
@@ -318,6 +332,11 @@ impl MonCore {
                 audit(":  access denied");
             }
             return Err((Errno::EACCES, caller.denial().to_owned()));
+        }
+
+        if peer.is_some_and(|peer| is_unfencing_while_fenced(&v.osd.map, peer, request)) {
+            let text = "this client is blocklisted, so it may remove no other entry of the blocklist";
+            return Err((Errno::EPERM, text.to_owned()));
         }
 
         if row.changes() && !silent && !prefix.starts_with("config-key") && !prefix.starts_with("log") {

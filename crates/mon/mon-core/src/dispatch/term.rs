@@ -178,6 +178,14 @@ impl MonCore {
         }
     }
 
+    /// A monitor has opened a session with this one. If it is the leader, answers on its last may be lost.
+    pub(crate) fn announced(&mut self, name: String, reads: u16) {
+        if self.view.quorum.leader.as_ref() == Some(&name) {
+            self.leader_lost();
+        }
+        self.volatile.announced.insert(name, reads);
+    }
+
     /// Tells the leader, if there is one and it is not this monitor (which has yet to take up leadership).
     pub(crate) fn tell_leader(&mut self, report: MemberReport) {
         if self.view.quorum.leader.as_ref().is_some_and(|l| *l != self.view.cfg.name) {

@@ -10,6 +10,7 @@ pub(crate) mod scrub;
 mod state;
 pub(crate) mod tell;
 
+pub use health::DAMAGED_STORES_KEY;
 pub(crate) use health::checks;
 pub use state::{Pending, State, Work};
 

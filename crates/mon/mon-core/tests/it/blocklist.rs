@@ -153,3 +153,25 @@ fn an_entry_is_prolonged_and_never_shortened() {
     (0..20).for_each(|_| w.advance(1));
     assert!(w.core.osdmap().blocklist.is_empty());
 }
+
+#[test]
+fn a_blocklisted_client_removes_only_its_own_entry() {
+    let mut w = World::new(1);
+    let command = |op, addr| json!({"prefix": "osd blocklist", "blocklistop": op, "addr": addr});
+    let as_former_leader = |w: &mut World, addr| {
+        let text = command("rm", addr).to_string();
+        w.command_as(Role::Mon, Channel::Service, "client.admin", "allow *", &text).0
+    };
+
+    let former_leader = "127.0.0.1:9100/1";
+    for addr in ["10.0.0.7:0/0", "127.0.0.1:0/0", former_leader] {
+        assert_eq!(run(&mut w, command("add", addr)).0, 0);
+    }
+    assert_eq!(as_former_leader(&mut w, "10.0.0.7:0/0"), -1);
+    assert!(covers(&w, "10.0.0.7:0"));
+
+    for addr in [former_leader, "10.0.0.7:0/0", "127.0.0.1:0/0"] {
+        assert_eq!(as_former_leader(&mut w, addr), 0, "{addr}");
+    }
+    assert!(w.core.osdmap().blocklist.is_empty());
+}

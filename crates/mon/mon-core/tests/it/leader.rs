@@ -118,6 +118,19 @@ fn a_follower_answers_from_committed_state_and_hands_the_rest_to_the_leader() {
 }
 
 #[test]
+fn a_request_is_asked_again_when_the_leaders_session_broke_before_the_answer() {
+    let mut w = World::new(1);
+    w.event(MonEvent::Quorum(peon(&w)));
+    let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
+    w.event(MonEvent::Message(id, command(r#"{"prefix":"osd set","key":"noout"}"#, 1)));
+
+    for (name, ends_session) in [("c", false), ("b", true)] {
+        let effects = w.core.handle(w.now(), MonEvent::Announced { name: name.into(), reads: 6 });
+        assert_eq!(effects.iter().any(|e| matches!(e, MonEffect::Close(s) if *s == id)), ends_session);
+    }
+}
+
+#[test]
 fn nothing_is_answered_while_another_may_know_better() {
     let mut w = World::new(1);
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
