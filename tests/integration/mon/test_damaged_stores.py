@@ -1,9 +1,12 @@
 """Monitors and cloud nodes find damage in their stores, and repair it from the others."""
 
+import contextlib
 import json
 import os
 import shutil
 import signal
+
+import pytest
 
 from harness.built import LOLIGO
 from harness.cloud import Login
@@ -32,14 +35,14 @@ def wait_for_quorum(cluster, names):
     wait_for("the quorum", lambda: "".join(sorted(cluster.query("quorum_status")["quorum_names"])), names)
 
 
-def wait_until_voting(cluster, name):
+def is_voting(cluster, name):
     """Asks the monitor itself, because the leader lists its former identity for a moment."""
+    status = attempt(LOLIGO, "ceph", "daemon", cluster.dir / f"run/mon.{name}.asok", "mon_status")
+    return status.returncode == 0 and json.loads(status.stdout)["state"] in ("peon", "leader")
 
-    def is_voting():
-        status = attempt(LOLIGO, "ceph", "daemon", cluster.dir / f"run/mon.{name}.asok", "mon_status")
-        return status.returncode == 0 and json.loads(status.stdout)["state"] in ("peon", "leader")
 
-    wait_until(f"the vote of mon.{name}", is_voting)
+def wait_until_voting(cluster, name):
+    wait_until(f"the vote of mon.{name}", lambda: is_voting(cluster, name))
 
 
 def wait_for_scrub(cluster, result):
@@ -60,6 +63,9 @@ def test_monitors_replace_a_rotten_store_and_an_old_one(own_cluster):
     cluster.ceph("mon scrub")
     wait_until("the new store", (cluster.dir / f"mon/ceph-{rotten}/store.db.damaged-1").exists)
     wait_until_voting(cluster, rotten)
+    wait_until("the warning", lambda: "MON_STORE_REPLACED" in cluster.health_checks())
+    shutil.rmtree(cluster.dir / f"mon/ceph-{rotten}/store.db.damaged-1")
+    wait_until("the end of the warning", lambda: "MON_STORE_REPLACED" not in cluster.health_checks())
 
     store = cluster.dir / f"mon/ceph-{old}/store.db"
 
@@ -102,15 +108,44 @@ def test_a_lone_monitor_reports_rot_and_does_not_start_on_it(own_cluster):
     loligo_refuses(1, "is damaged", "mon -f -i a")
 
 
-def test_a_monitor_stops_when_its_disk_is_critically_full(own_cluster):
+@pytest.mark.long
+def test_two_monitors_that_go_back_together_keep_their_identities(own_cluster):
+    cluster = own_cluster()
+    cluster.up("--mons 3 --osds 1 --osd-size 256M")
+    wait_for_quorum(cluster, "abc")
+    followers = sorted(set("abc") - {cluster.query("quorum_status")["quorum_leader_name"]})
+    daemons = [f"mon.{name}" for name in followers]
+
+    for name in followers:
+        os.kill(cluster.pid(f"mon.{name}"), signal.SIGSTOP)
+        shutil.copytree(cluster.dir / f"mon/ceph-{name}/store.db", f"copy.{name}")
+        os.kill(cluster.pid(f"mon.{name}"), signal.SIGCONT)
+    cluster.ceph("config-key set later 1")
+
+    cluster.kill(*daemons)
+    for name in followers:
+        shutil.rmtree(cluster.dir / f"mon/ceph-{name}/store.db")
+        shutil.move(f"copy.{name}", cluster.dir / f"mon/ceph-{name}/store.db")
+
+    def has_quorum_under_a_supervisor():
+        for daemon in daemons:
+            if daemon not in cluster.daemons() or not is_running(cluster.pid(daemon)):
+                cluster.start(daemon)
+        return all(is_voting(cluster, name) for name in "abc") and succeeds("timeout 3", LOLIGO, "ceph", "status")
+
+    wait_until("the quorum", has_quorum_under_a_supervisor)
+    assert cluster.ceph("config-key get later").strip() == "1"
+    assert list(cluster.dir.glob("mon/*/store.db.damaged-*")) == []
+
+
+def test_a_monitor_reports_a_critically_full_disk_and_does_not_start_on_it(own_cluster):
     cluster = own_cluster()
     cluster.up("--osds 1 --osd-size 256M")
-    pid = cluster.pid("mon.a")
-    cluster.kill("osd.0")
-    cluster.killed.add("mon.a")
 
     attempt(LOLIGO, "ceph", "daemon", cluster.dir / "run/mon.a.asok", "config", "set", "mon_data_avail_crit", "100")
-    wait_until("the monitor's end", lambda: not is_running(pid))
+    wait_until("the health check", lambda: "MON_DISK_CRIT" in cluster.health_checks())
+
+    cluster.kill("osd.0", "mon.a")
     loligo_refuses(1, "mon_data_avail_crit is 100%", "mon -f -i a --mon-data-avail-crit 100")
 
 
@@ -121,7 +156,14 @@ def test_a_cloud_node_replaces_its_damaged_store(own_cluster):
     cloud.ok("POST", "/identity/v3/projects", {"project": {"name": "kept"}})
 
     def roles():
-        return sorted(line.split()[1] for line in loligo("cloud member list --dir", cluster.dir).splitlines()[1:4])
+        # The command fails during an election.
+        listed = attempt(LOLIGO, "cloud", "member", "list", "--dir", cluster.dir).stdout.decode()
+        return sorted(line.split()[1] for line in listed.splitlines()[1:4])
+
+    def projects():
+        # The shared address moves with the leader.
+        with contextlib.suppress(ConnectionError):
+            return cloud.ask("GET", "/identity/v3/projects")
 
     def identity():
         members = json.loads((cluster.dir / "cloud.b/member.json").read_text())["members"]
@@ -137,7 +179,24 @@ def test_a_cloud_node_replaces_its_damaged_store(own_cluster):
 
     cluster.kill("cloud.c")
     wait_for("a quorum with the repaired node", roles, ["down", "follower", "leader"])
-    assert "kept" in str(cloud.ok("GET", "/identity/v3/projects"))
+    wait_until("the project", lambda: "kept" in str(projects()))
+
+
+def test_a_lone_cloud_node_that_has_lost_its_store_begins_no_empty_cloud(own_cluster):
+    cluster = own_cluster()
+    cluster.up("--cloud --fake-hypervisor --osds 1 --osd-size 256M")
+    loligo("cloud backup records --dir", cluster.dir)
+    cluster.kill("cloud")
+
+    folder = cluster.dir / "cloud"
+    shutil.rmtree(folder / "store.db")
+    loligo_refuses(1, "has lost its store", "cloud -f --listen 127.0.0.1:0 --dir", folder)
+
+    shutil.rmtree(folder)
+    loligo_refuses(1, "has lost its store", "up --dir", cluster.dir)
+
+    loligo("cloud restore records --dir", folder)
+    cluster.up()
 
 
 def test_an_interrupted_restore_begins_no_empty_cloud(own_cluster, tmp_path):

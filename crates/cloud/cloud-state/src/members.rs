@@ -227,6 +227,8 @@ pub struct View {
     pub in_quorum: Vec<String>,
     /// The newest format level of each member that has said hello.
     pub levels: BTreeMap<String, u16>,
+    /// At the leader: the members with a faulty store that cannot be repaired, and the faults.
+    pub damaged: BTreeMap<String, String>,
     /// At the leader: when each upload was last reported, by its ticket.
     uploads: RefCell<BTreeMap<String, Utime>>,
 }
@@ -234,9 +236,9 @@ pub struct View {
 impl View {
     /// Of a member that has heard of no other.
     pub fn new(own: MemberId) -> View {
-        let (in_quorum, uploads) = Default::default();
+        let (in_quorum, damaged, uploads) = Default::default();
         let levels = [(own.name.clone(), CloudLevel::NEWEST.number())].into();
-        View { in_log: vec![own.name.clone()], own, in_quorum, levels, uploads }
+        View { in_log: vec![own.name.clone()], own, in_quorum, levels, damaged, uploads }
     }
 
     /// The newest format level that a member is known to read.

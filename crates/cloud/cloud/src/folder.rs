@@ -25,6 +25,9 @@ const MEMBER: &str = "member.json";
 const SUPERSEDED: &str = "superseded";
 /// There while a command fills the folder. It keeps the daemon from beginning an empty cloud there.
 const UNFINISHED: &str = "unfinished";
+/// There until a new cloud has its store. It tells the files of an interrupted first start from those of a
+/// cloud that has lost its store.
+const FIRST_START: &str = "first-start";
 
 /// The folder of a member: `dir` itself, or the first member's if `dir` is a folder of `loligo up`.
 pub fn member_folder(dir: PathBuf) -> PathBuf {
@@ -94,6 +97,40 @@ pub fn check_not_unfinished(dir: &Path) -> anyhow::Result<()> {
         "a restore or a join into {} was interrupted: repeat that command. For a new cloud, use an empty folder",
         dir.display()
     );
+    Ok(())
+}
+
+/// True for a file that only a cloud leaves in its folder.
+fn is_trace_of_cloud(name: &str) -> bool {
+    [SECRET, MEMBER, "openrc"].contains(&name) || name.starts_with("store.db") || name.ends_with(".address")
+}
+
+/// Prepares a folder without a store for a new cloud, or refuses it if it has had one.
+pub fn allow_first_start(dir: &Path) -> anyhow::Result<()> {
+    if dir.join(FIRST_START).exists() || has_store(dir) {
+        return Ok(());
+    }
+
+    for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))? {
+        let entry = entry?;
+        ensure!(
+            !is_trace_of_cloud(&entry.file_name().to_string_lossy()),
+            "the cloud has lost its store, since {} shows that it had one. Restore its database \
+             (docs/operate/cloud-records.md). For a new cloud, use an empty folder",
+            entry.path().display()
+        );
+    }
+
+    write_secret(&dir.join(FIRST_START), "")
+}
+
+/// The folder has its store.
+pub fn end_first_start(dir: &Path) -> anyhow::Result<()> {
+    let mark = dir.join(FIRST_START);
+    if mark.exists() {
+        fs::remove_file(&mark).with_context(|| format!("cannot remove {}", mark.display()))?;
+        fs::File::open(dir)?.sync_all()?;
+    }
     Ok(())
 }
 
@@ -206,6 +243,20 @@ impl CommonFiles {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_first_start_goes_on_without_a_store() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        fs::write(dir.join(OPTIONS), "").unwrap();
+        allow_first_start(dir).unwrap();
+
+        fs::write(dir.join(SECRET), "").unwrap();
+        allow_first_start(dir).expect("an interrupted first start is repeated");
+
+        end_first_start(dir).unwrap();
+        assert!(allow_first_start(dir).unwrap_err().to_string().contains("has lost its store"));
+    }
 
     #[test]
     fn the_folder_of_up_stands_for_that_of_its_first_member() {

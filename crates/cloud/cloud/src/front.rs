@@ -59,9 +59,9 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
 
     let raft_group = &shell.requests.raft_group;
     let entry = AuditEntry::begin(System::now(), &request, raft_group.machine().state());
-    let mut pending = entry.map(|entry| Pending { log: &log, entry });
+    let pending = entry.map(|entry| Pending { log: &log, entry });
     let login = LoginEntry::begin(System::now(), &request, raft_group.machine().state());
-    let mut login = login.map(|entry| PendingLogin { log: &log, entry });
+    let login = login.map(|entry| PendingLogin { log: &log, entry });
 
     let is_of_tls = request.path.starts_with("/compute/tls");
     let reply = if backup_relay::applies_to(&request) {
@@ -69,15 +69,17 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     } else {
         flows::serve(shell.clone(), request, file).await
     };
-    if let Some(pending) = &mut pending {
-        pending.entry.answered(System::now(), &reply.answer, raft_group.machine().state());
-    }
-    if let Some(login) = &mut login {
-        login.entry.answered(&reply.answer, raft_group.machine().state());
-    }
-
     if is_of_tls {
         shell.refresh_tls();
+    }
+
+    if let Some(mut pending) = pending {
+        pending.entry.answered(System::now(), &reply.answer, raft_group.machine().state());
+        pending.finish().await;
+    }
+    if let Some(mut login) = login {
+        login.entry.answered(&reply.answer, raft_group.machine().state());
+        login.finish().await;
     }
 
     reply

@@ -61,11 +61,13 @@ pub async fn serve(
     let has_lost_store = !member.members.is_empty() && !folder::has_store(&own.dir);
     ensure!(!has_lost_store, "member {} has no store: remove it, and {rejoin}", member.name);
     let (options, storage) = bootstrap::options(&own.dir)?;
+    folder::allow_first_start(&own.dir)?;
     let secret = bootstrap::secret(&own.dir)?;
     // The port comes first: the clients' files name it.
     let shell: Rc<OnceCell<Weak<Shell>>> = Rc::default();
     let log_file = daemon.process.config.borrow().str("log_file").to_owned();
     let audit = Rc::new(AuditLog::open(&own.dir, Path::new(&log_file))?);
+    runtime::spawn_local(audit.clone().keep_synced());
     let handler: Handler = {
         let shell = shell.clone();
         let audit = audit.clone();
@@ -93,6 +95,7 @@ pub async fn serve(
     let at = server.addr();
     let url = bootstrap::url(server.addr());
     bootstrap::begin(&own.dir, &secret, &options, &url, own.tls)?;
+    folder::end_first_start(&own.dir)?;
 
     // With fewer members, the others could not admit a blank store.
     let blank = || Ok(if member.members.len() >= 3 { Some(Stored::new()) } else { None });

@@ -17,6 +17,7 @@ const ERROR_DAYS: i64 = 7;
 /// The checks that only the cloud can end.
 const OF_CLOUD: &[&str] = &[
     "CLOUD_MEMBER_DOWN",
+    STORE_DAMAGED,
     "CLOUD_HOST_DOWN",
     "CLOUD_HOST_MEMORY_LOW",
     "CLOUD_FAILOVER_NO_ROOM",
@@ -32,6 +33,8 @@ const OF_CLOUD: &[&str] = &[
     "CLOUD_CERTIFICATE_EXPIRING",
     "CLOUD_CERTIFICATE_EXPIRED",
 ];
+/// The only one of them that is an error.
+const STORE_DAMAGED: &str = "CLOUD_STORE_DAMAGED";
 const EXPIRING: &str = "CERTIFICATE_EXPIRING";
 
 fn expiring(owner: &str, end: i64) -> Option<Check> {
@@ -85,8 +88,10 @@ impl Probes {
             };
 
             let end = own.into_iter().chain(health.certificate_ends).min();
-            let checks =
-                health.checks.iter().map(|check| Check::warning(check.code.as_str(), check.message.as_str()));
+            let checks = health.checks.iter().map(|check| Check {
+                is_error: check.code == STORE_DAMAGED,
+                ..Check::warning(check.code.as_str(), check.message.as_str())
+            });
             anyhow::Ok(checks.chain(end.and_then(|end| expiring("cloud", end))).collect())
         };
         let checks = timeout(TIMEOUT, request).await.context("it does not answer")??;

@@ -94,6 +94,14 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
     let absent =
         absent.map(|m| check("CLOUD_MEMBER_DOWN", format!("{} (cloud node at {}) is down", m.name, m.api)));
 
+    let damaged = view.damaged.iter().filter(|(name, _)| view.in_log.contains(name));
+    let damaged = damaged.map(|(name, why)| {
+        check(
+            "CLOUD_STORE_DAMAGED",
+            format!("{name} (cloud node) has a store that cannot be repaired: {why}"),
+        )
+    });
+
     let hosts = state.compute.hosts.iter().filter(|host| host.enabled && host.facts.is_some());
     let down = hosts.filter(|host| !host.is_up() || state.compute.fences.get(&host.name).is_some());
     let down = down.map(|host| {
@@ -137,6 +145,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
     let nodes = state.members.shared_address().into_iter().chain(members.iter().map(|m| m.api));
     Ok(Success::new(Health {
         checks: absent
+            .chain(damaged)
             .chain(down)
             .chain(failover_room::health_checks(state, ctx.local.options.host_failure))
             .chain(overcommit::health_checks(ctx, state))

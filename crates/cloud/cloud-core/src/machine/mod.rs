@@ -639,7 +639,10 @@ impl Machine for Cloud {
             Event::Closed(GATE) => self.leader_lost(&mut out),
             Event::Opened(session, Edge) => drop(self.sessions.insert(session)),
             Event::Closed(session) => drop(self.sessions.remove(&session)),
-            Event::MemberRefused { .. } | Event::Expelled | Event::Scrubbed(_) => {}
+            // With a majority, the faulty members replace their stores.
+            Event::Scrubbed(report) if report.has_majority => self.local.members.damaged.clear(),
+            Event::Scrubbed(report) => self.local.members.damaged = report.faulty,
+            Event::MemberRefused { .. } | Event::Expelled => {}
         }
 
         if concerns_members {

@@ -6,9 +6,9 @@ use cloud_core::Options;
 use cloud_core::identity::administrators::AdminReset;
 use cloud_core::image::Flow;
 use cloud_core::members::{Command, Incarnation, JobClient, Member, Response, reincarnate};
-use http_core::Method::{Post, Put};
+use http_core::Method::{Get, Post, Put};
 use http_core::{Fault, Request};
-use replica::{Event, Machine, QuorumInfo};
+use replica::{Event, Machine, QuorumInfo, ScrubReport};
 use serde_json::{Value, json};
 use std::time::Duration;
 use types::Utime;
@@ -250,4 +250,22 @@ fn a_new_password_of_a_restore_needs_no_second_factor() {
         let (state, _) = cloud_core::members::reset_admin(&[1; 32], keys, reset);
         assert!(state.identity.users.get(&admin.id).unwrap().options.is_empty());
     });
+}
+
+#[test]
+fn a_store_that_no_majority_repairs_shows_in_health_until_a_scrub_passes() {
+    let mut w = World::new(1);
+    let is_reported_after = |w: &mut World, report| {
+        w.event(0, Event::Members(vec!["a".to_owned()]));
+        w.event(0, Event::Scrubbed(report));
+        let health = w.ok(&w.admin.clone(), Get, "/compute/operator/health", Value::Null);
+        health.to_string().contains("CLOUD_STORE_DAMAGED")
+    };
+
+    let rotten =
+        ScrubReport { faulty: [("a".to_owned(), "rot".to_owned())].into(), ..ScrubReport::default() };
+    assert!(is_reported_after(&mut w, rotten.clone()));
+    assert!(!is_reported_after(&mut w, ScrubReport { has_majority: true, ..rotten.clone() }));
+    assert!(is_reported_after(&mut w, rotten));
+    assert!(!is_reported_after(&mut w, ScrubReport::default()));
 }

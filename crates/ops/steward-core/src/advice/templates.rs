@@ -26,6 +26,9 @@ pub fn for_check(code: &str) -> &'static str {
             "Do not restart the monitor. Save the keys with `ceph config-key dump` and `ceph auth export` now, \
              then follow the manual's page on recovery."
         }
+        "MON_STORE_REPLACED" => {
+            "The monitor is well again. Check its disk, then remove `store.db.damaged-*` from its folder."
+        }
         "MGR_DOWN" => "Start a manager. Data is served without one, but statistics stand still.",
         "AUTH_BAD_CAPS" => "Give the named user valid caps by `ceph auth caps USER CAPS`.",
         "OSD_DOWN" => {
@@ -157,6 +160,10 @@ pub fn for_check(code: &str) -> &'static str {
         "CLOUD_MEMBER_DOWN" => {
             "The API works only while more than half of them are up. Start the member again, or, if it is lost \
              for good, run `loligo cloud member remove NAME` and add a new one."
+        }
+        "CLOUD_STORE_DAMAGED" => {
+            "Do not restart the node, which may not start again. Follow the manual's page on the cloud's \
+             high availability."
         }
         "CLOUD_HOST_DOWN" => {
             "Check the host, and its unit `loligo-agent`. For maintenance: `loligo cloud host drain NAME`."

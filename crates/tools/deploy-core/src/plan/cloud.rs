@@ -53,6 +53,10 @@ impl<'w> Planner<'w> {
         let first = desired.iter().find(|(name, _)| staying.first().is_none_or(|(n, _)| n == name));
         let Some((first, at)) = first.copied() else { return Ok(()) };
 
+        if staying.is_empty() && spec.restore_from.is_none() {
+            self.check_no_former_cloud(spec)?;
+        }
+
         self.at_monitor(Step::CloudPools)?;
         // A client learns its rights when it connects. So all are given before the cloud starts.
         let mut users = vec!["client.glance".to_owned(), "client.cinder".to_owned()];
@@ -115,6 +119,20 @@ impl<'w> Planner<'w> {
         self.agents(spec, &urls.join(","), has_tls)?;
         let choice = spec.cpu().map_err(|e| Failure::new(e.to_string(), "correct the file"))?;
         self.alone(first, Step::ChooseCpu(choice, computes))
+    }
+
+    /// A new cloud would admit the agents of a lost one, and tell them that nothing is to run.
+    fn check_no_former_cloud(&self, spec: &Spec) -> Result<(), Failure> {
+        for (name, _) in spec.with(Role::Compute) {
+            if self.world.host(name)?.state(&Daemon::Agent).is_some() {
+                let why = "it has the agent of a cloud, and no host has that cloud's database";
+                let next = "restore the database (docs/operate/cloud-records.md). For an empty cloud, stop \
+                            loligo-agent and move /var/lib/loligo/agent away";
+                return Err(Failure::new(why, next).on(name));
+            }
+        }
+
+        Ok(())
     }
 
     /// One member at a time.

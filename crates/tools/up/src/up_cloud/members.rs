@@ -148,6 +148,14 @@ fn add(layout: &Layout, members: &[MemberAddresses], n: usize) -> anyhow::Result
 /// Starts the members that do not run, and lets new ones join.
 pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
     refuse_former_members(layout, settings.member_count())?;
+    let first = layout.home(&daemon(0));
+    ensure!(
+        !layout.home("agent").join("secret").exists() || first.join("store.db").exists(),
+        "the cloud has lost its store, and a new one would not know its servers and volumes. Restore its \
+         database into {} (docs/operate/cloud-records.md)",
+        shell::quote(&first)
+    );
+
     for n in (0..settings.member_count()).filter(|n| has_joined(layout, *n)) {
         start(layout, progress, settings, n).await?;
     }

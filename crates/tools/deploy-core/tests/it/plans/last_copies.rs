@@ -206,3 +206,13 @@ fn a_replacement_wipes_no_journal_of_another_osd() {
         assert_eq!(text.contains("wipe /dev/sdc"), !is_refused, "{text}");
     }
 }
+
+#[test]
+fn no_empty_cloud_begins_beside_the_agents_of_a_lost_one() {
+    let spec = SPEC.replace("'mon'", "'mon', 'cloud', 'compute'");
+    let mut world = running();
+    assert!(apply(&world, &spec).contains("a: run the cloud"), "{}", apply(&world, &spec));
+
+    host(&mut world, "b").daemons.push((Daemon::Agent, State::Running));
+    has_in_order(&apply(&world, &spec), &["refused", "no host has that cloud's database"]);
+}
