@@ -5,7 +5,6 @@ use crate::client::Op;
 use crate::clock::{MS, SEC};
 use crate::event::Ev;
 use crate::model::ReadResult;
-use crate::mon::mon_address;
 use crate::net::{Chan, End, Node, Sid};
 use crate::world::World;
 use bytes::Bytes;
@@ -20,7 +19,8 @@ const FEATURES: Features = Features(types::features::SUPPORTED);
 
 impl World {
     pub(crate) fn link_client_mon(&mut self, c: usize) {
-        let sid = self.connect(End { node: Node::Client(c), inc: 1 }, mon_address());
+        let target = self.mon.draw_address();
+        let sid = self.connect(End { node: Node::Client(c), inc: 1 }, target);
         self.clients[c].mon = sid;
         if sid.is_none() {
             self.after(SEC, Ev::ClientMonLink(c));

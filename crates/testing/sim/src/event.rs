@@ -1,5 +1,6 @@
 //! The events on a run's agenda.
 
+use crate::monitors::state::MonitorEv;
 use crate::net::Sid;
 use objstore::CommitToken;
 
@@ -38,6 +39,8 @@ pub enum Ev {
     MonCommit(u32, u64),
     /// The monitor's process starts.
     MonStart,
+    /// Something happens among three monitors.
+    Monitors(MonitorEv),
     /// A client opens its session with the monitor.
     ClientMonLink(usize),
     /// A client's timer.

@@ -259,6 +259,7 @@ impl World {
         self.net.delay = (50_000, 300_000);
         self.net.spike_permille = 0;
         self.kick_network();
+        self.reconnect_monitors();
         self.after(1, Ev::MonStart);
 
         for i in 0..self.osds.len() {

@@ -17,6 +17,7 @@ pub mod links;
 pub mod model;
 pub mod mon;
 pub mod mon_shell;
+pub mod monitors;
 pub mod nemesis;
 pub mod net;
 pub mod options;

@@ -218,7 +218,7 @@ impl World {
 
             osds.clone().for_each(|osd| self.end_absence(osd));
             self.run_until(self.now + 50 * MS, |_| false);
-            has_held = self.mon.core.is_some() && holds(self);
+            has_held = self.mon.core().is_some() && holds(self);
         }
 
         for osd in &mut self.osds[osds] {

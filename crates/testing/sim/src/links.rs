@@ -23,7 +23,7 @@ impl World {
         Some(sid)
     }
 
-    fn draw_delay(&mut self) -> u64 {
+    pub(crate) fn draw_delay(&mut self) -> u64 {
         let (least, spread) = self.net.delay;
         let mut d = least + self.rng.below(spread);
         if self.rng.chance(self.net.spike_permille) {
@@ -87,7 +87,7 @@ impl World {
         }
 
         self.trace.line(self.now, || format!("session {sid} {chan:?}: {:?} -> {:?} opens", a.node, b.node));
-        self.accepted(sid, b.node, a.node, chan);
+        self.accepted(sid, b, a.node, chan);
         self.connected(sid, a.node, chan);
         for dir in 0..2 {
             self.schedule(sid, dir);
@@ -181,7 +181,7 @@ impl World {
             self.trace.line(self.now, || {
                 format!("{:?} -> {:?} {chan:?} s{sid} {}", from.node, to.node, crate::show::message(&msg))
             });
-            self.deliver(sid, to.node, chan, msg);
+            self.deliver(sid, to, chan, msg);
         }
 
         self.schedule(sid, dir);
@@ -195,17 +195,17 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, sid: Sid, to: Node, chan: Chan, msg: Message) {
-        match to {
-            Node::Mon => self.mon_event(mon_core::MonEvent::Message(sid, msg)),
+    fn deliver(&mut self, sid: Sid, to: End, chan: Chan, msg: Message) {
+        match to.node {
+            Node::Mon => self.tell_mon(to.inc, mon_core::MonEvent::Message(sid, msg)),
             Node::Osd(i) => self.osd_message(i, sid, chan, msg),
             Node::Client(c) => self.client_message(c, sid, chan, msg),
         }
     }
 
-    fn accepted(&mut self, sid: Sid, at: Node, from: Node, chan: Chan) {
-        match at {
-            Node::Mon => self.mon_accepted(sid, from, chan),
+    fn accepted(&mut self, sid: Sid, at: End, from: Node, chan: Chan) {
+        match at.node {
+            Node::Mon => self.mon_accepted(sid, at.inc, from, chan),
             Node::Osd(i) => self.osd_accepted(i, sid, from, chan),
             Node::Client(_) => {}
         }
@@ -270,7 +270,7 @@ impl World {
         }
 
         match me.node {
-            Node::Mon => self.mon_event(mon_core::MonEvent::Closed(sid)),
+            Node::Mon => self.tell_mon(me.inc, mon_core::MonEvent::Closed(sid)),
             Node::Osd(i) => self.osd_session_ended(i, sid, chan, end),
             Node::Client(c) => self.client_session_ended(c, sid, chan),
         }

@@ -34,6 +34,7 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
 --outages        hosts fail in whole or in part, with the default timers, and requests have a deadline
 --limping        on such hosts, an OSD limps: it must be found, and no other
 --cruel          faults last, an operator acts meanwhile, and all bounds are small
+--three-monitors every cruel run has three monitors, not only a quarter of them
 --only FAULT     only this kind of fault, named as in the summary
 --erasure        the pools are erasure coded, with a profile that the seed draws
 --resize         PGs split and merge in every run, not only in a third of them
@@ -88,6 +89,10 @@ fn parse() -> Result<Args, String> {
             }
             "--erasure" => a.opts.erasure = true,
             "--cruel" => a.opts.cruel = true,
+            "--three-monitors" => {
+                a.opts.cruel = true;
+                a.opts.three_monitors = true;
+            }
             "--outages" => a.opts.outages = true,
             "--limping" => {
                 a.opts.outages = true;
@@ -112,6 +117,10 @@ fn parse() -> Result<Args, String> {
 
     if a.opts.erasure && a.opts.upgrade {
         return Err("--erasure needs format level 3, and --upgrade begins at level 1".to_owned());
+    }
+
+    if a.opts.three_monitors && a.opts.upgrade {
+        return Err("--three-monitors may lose one for good, and --upgrade needs all of them".to_owned());
     }
 
     if a.opts.outages && (a.opts.cruel || a.opts.upgrade || a.opts.only.is_some()) {
@@ -301,6 +310,7 @@ fn main() -> ExitCode {
         let pools = if args.opts.erasure { " --erasure" } else { "" };
         let load = if args.opts.thin_image { " --thin-image" } else { "" };
         let cruel = if args.opts.cruel { " --cruel" } else { "" };
+        let cruel = if args.opts.three_monitors { " --three-monitors" } else { cruel };
         let outages = if args.opts.outages { " --outages" } else { "" };
         let outages = if args.opts.limping { " --limping" } else { outages };
         println!("\nreplay: cargo xtask sim{cruel}{outages}{pools}{load} --seed {} --trace", o.seed);

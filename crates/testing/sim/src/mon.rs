@@ -1,5 +1,6 @@
 //! The monitor's node in the simulation: the real core, and its store, which outlives crashes.
 
+use crate::monitors::state::{Monitors, NAMES};
 use crate::net::{Node, address};
 use bytes::Bytes;
 use cephx::AuthName;
@@ -17,9 +18,9 @@ use types::{AddrVec, EntityAddr, EntityType, Fsid, Utime};
 const MON_PORT: u16 = 3300;
 const MGR_PORT: u16 = 6800;
 
-/// Where the monitor listens.
-pub fn mon_address() -> EntityAddr {
-    address(Node::Mon, 0, MON_PORT)
+/// Where the monitor of this rank listens.
+pub fn mon_address(rank: usize) -> EntityAddr {
+    address(Node::Mon, 0, MON_PORT + rank as u16)
 }
 
 /// Where the manager's role of this incarnation listens.
@@ -44,12 +45,14 @@ impl Env for SimEnv {
     }
 }
 
-/// The monitor, running or not.
+/// The monitor, running or not, or three of them.
 pub struct MonNode {
-    pub core: Option<MonCore>,
+    /// The lone monitor, while it runs.
+    pub(crate) lone: Option<MonCore>,
+    pub(crate) three: Monitors,
     /// Counts starts.
     pub inc: u32,
-    /// What survives a crash: committed proposals only.
+    /// What survives the lone monitor's crash: committed proposals only. For three, a blank store.
     pub disk: BTreeMap<String, Bytes>,
     /// The proposal on its way to the disk.
     pub(crate) in_flight: Option<Proposal>,
@@ -68,7 +71,18 @@ pub struct MonNode {
 
 impl MonNode {
     /// A made store.
-    pub fn new(seed: u64, fsid: Fsid, level: StorageLevel, options: BTreeMap<String, String>) -> MonNode {
+    pub fn new(
+        seed: u64,
+        fsid: Fsid,
+        level: StorageLevel,
+        mut options: BTreeMap<String, String>,
+        are_three: bool,
+    ) -> MonNode {
+        let names = if are_three { &NAMES[..] } else { &NAMES[..1] };
+        if are_three {
+            options.insert("mon_scrub_interval".to_owned(), "10".to_owned());
+        }
+
         let env = Rc::new(SimEnv {
             now: Cell::new(Utime::from_secs(1_795_354_800)),
             rng: RefCell::new(Rng::stream(seed, 2)),
@@ -81,7 +95,8 @@ impl MonNode {
             auth: AuthConfig::default(),
         };
 
-        let monmap = MonMap::build(fsid, env.now(), [("a".to_owned(), AddrVec(vec![mon_address()]))]);
+        let addrs = (0..).map(|rank| AddrVec(vec![mon_address(rank)]));
+        let monmap = MonMap::build(fsid, env.now(), names.iter().copied().map(str::to_owned).zip(addrs));
         let entity = |kind, id: String| {
             let key = cephx::CryptoKey::generate(cephx::KeyType::Aes, &*env);
             (AuthName::new(kind, id), EntityAuth::new(key, &[("mon", "allow *")]))
@@ -95,7 +110,8 @@ impl MonNode {
         let made = MkfsConfig { monmap, fsid, keyring, options: config.clone() };
         let disk = mon_core::mkfs_at(level, &made, &*env).expect("a new store");
         MonNode {
-            core: None,
+            lone: None,
+            three: Monitors::new(seed, if are_three { NAMES.len() } else { 0 }, &disk),
             inc: 0,
             disk,
             in_flight: None,
@@ -107,5 +123,27 @@ impl MonNode {
             answers: BTreeMap::new(),
             next_token: 1,
         }
+    }
+
+    pub(crate) fn are_three(&self) -> bool {
+        !self.three.nodes.is_empty()
+    }
+
+    /// The monitor that leads, if any.
+    pub fn core(&self) -> Option<&MonCore> {
+        self.lone.as_ref().or_else(|| self.three.nodes[self.three.leader()?].core())
+    }
+
+    /// The monitor that runs in this incarnation.
+    pub(crate) fn core_of(&self, inc: u32) -> Option<&MonCore> {
+        match &self.lone {
+            Some(core) if self.inc == inc => Some(core),
+            _ => self.three.nodes[self.three.rank_of(inc)?].core(),
+        }
+    }
+
+    /// The address that an OSD or a client tries next.
+    pub(crate) fn draw_address(&mut self) -> EntityAddr {
+        mon_address(self.three.rng.index(self.three.nodes.len()))
     }
 }

@@ -1,52 +1,59 @@
 //! The monitor's shell in the simulation: starts and ends the process, makes proposals durable one by one,
-//! and runs the operator's commands.
+//! and runs the operator's commands. Three monitors have the rest of theirs in [`crate::monitors`].
 
 use crate::clock::{MS, SEC};
 use crate::event::Ev;
 use crate::mon::{mgr_address, mon_address};
+use crate::monitors::state::NAMES;
 use crate::net::{Chan, End, Listener, Node, Sid, address};
 use crate::options::Inject;
 use crate::world::World;
-use mon_core::{Batch, MemberReport, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role};
+use mon_core::{Batch, MemberReport, MonConfig, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role};
+use replica::Stored;
 use std::collections::BTreeMap;
 use types::{AddrVec, EntityName};
 
 impl World {
-    /// Starts the monitor's process; nothing when it runs.
-    pub fn start_mon(&mut self) {
-        if self.mon.core.is_some() {
-            return;
-        }
+    /// Makes a monitor's core of the keys in its store.
+    pub(crate) fn load_mon_core(&mut self, config: MonConfig, keys: Stored) -> Option<MonCore> {
+        self.mon.env.now.set(self.clock_of(Node::Mon));
+        let mut core = match MonCore::new(config, keys, self.mon.env.clone()) {
+            Ok(core) => core,
+            Err(e) => {
+                self.fail(format!("the monitor does not start: {e}"));
+                return None;
+            }
+        };
 
-        let now = self.clock_of(Node::Mon);
-        self.mon.env.now.set(now);
-        self.mon.inc += 1;
-
-        let inc = self.mon.inc;
-        let mut core =
-            match MonCore::new(self.mon.config.clone(), self.mon.disk.clone(), self.mon.env.clone()) {
-                Ok(c) => c,
-                Err(e) => return self.fail(format!("the monitor does not start: {e}")),
-            };
         if let Some(Inject::Mon(bug)) = self.opts.inject {
             core.plant(bug);
         }
-        self.mon.core = Some(core);
+        Some(core)
+    }
 
+    /// Opens the listeners of a new process of this monitor, and returns its incarnation.
+    pub(crate) fn listen_as_mon(&mut self, rank: usize) -> u32 {
+        self.mon.inc += 1;
+        let inc = self.mon.inc;
         let end = End { node: Node::Mon, inc };
-        self.net.book.insert(mon_address(), Listener { end, chan: Chan::Mon });
+        self.net.book.insert(mon_address(rank), Listener { end, chan: Chan::Mon });
         self.net.book.insert(mgr_address(inc), Listener { end, chan: Chan::Mgr });
 
         // Sessions that were being opened to the former process find this one.
         for s in self.net.sessions.values_mut() {
-            if s.chan == Chan::Mon && !s.open {
+            if s.target == mon_address(rank) && !s.open {
                 s.ends[1].inc = inc;
             }
         }
 
-        self.trace.line(self.now, || format!("mon starts (incarnation {inc})"));
-        self.mon_event(MonEvent::MemberReport(MemberReport {
-            name: "a".to_owned(),
+        self.trace.line(self.now, || format!("mon.{} starts (incarnation {inc})", NAMES[rank]));
+        inc
+    }
+
+    /// Tells a monitor that has just started about its process.
+    pub(crate) fn report_mon(&mut self, rank: usize, inc: u32) {
+        let report = MemberReport {
+            name: NAMES[rank].to_owned(),
             metadata: BTreeMap::from([
                 ("hostname".to_owned(), "sim".to_owned()),
                 (
@@ -56,26 +63,49 @@ impl World {
             ]),
             mgr_addrs: AddrVec(vec![mgr_address(inc)]),
             ..MemberReport::default()
-        }));
+        };
+        self.tell_mon(inc, MonEvent::MemberReport(report));
+    }
+
+    /// Starts the monitors that do not run.
+    pub fn start_mon(&mut self) {
+        if self.mon.are_three() {
+            return self.start_monitors();
+        }
+        if self.mon.lone.is_some() {
+            return;
+        }
+
+        let Some(core) = self.load_mon_core(self.mon.config.clone(), self.mon.disk.clone()) else { return };
+        self.mon.lone = Some(core);
+        let inc = self.listen_as_mon(0);
+        self.report_mon(0, inc);
 
         if let Some(p) = self.mon.logged.take() {
             self.persist(&p.batch);
             self.mon_event(MonEvent::Committed(p));
         }
 
-        // One monitor leads by itself; the quorum of several has a simulation of its own (crate `quorum`).
         let epoch = 1 + 2 * u64::from(inc);
-        self.mon_event(MonEvent::Quorum(QuorumInfo::alone("a", epoch, now)));
+        self.mon_event(MonEvent::Quorum(QuorumInfo::alone("a", epoch, self.clock_of(Node::Mon))));
         self.mon_event(MonEvent::Readable(true));
         self.after(100 * MS, Ev::MonTick(inc));
-        if let Some((_, c)) = self.mon.pending_command.take() {
-            self.mon.commands.push_front(c);
+        self.requeue_command();
+    }
+
+    /// The operator gives the pending command again.
+    pub(crate) fn requeue_command(&mut self) {
+        if let Some((_, command)) = self.mon.pending_command.take() {
+            self.mon.commands.push_front(command);
         }
     }
 
-    /// Ends the monitor's process. A proposal on its way may or may not have reached the disk.
+    /// Ends a monitor's process. A proposal on its way may or may not have reached the disk.
     pub fn crash_mon(&mut self) {
-        if self.mon.core.take().is_none() {
+        if self.mon.are_three() {
+            return self.crash_some_monitor();
+        }
+        if self.mon.lone.take().is_none() {
             return;
         }
 
@@ -100,11 +130,16 @@ impl World {
         }
     }
 
-    /// Gives the monitor one event and carries out what it wants.
-    pub fn mon_event(&mut self, event: MonEvent) {
+    /// Gives an event to the monitor of this incarnation.
+    pub(crate) fn tell_mon(&mut self, inc: u32, event: MonEvent) {
+        if self.mon.are_three() { self.member_event(inc, event) } else { self.mon_event(event) }
+    }
+
+    /// Gives the lone monitor one event and carries out what it wants.
+    fn mon_event(&mut self, event: MonEvent) {
         let now = self.clock_of(Node::Mon);
         self.mon.env.now.set(now);
-        let Some(core) = self.mon.core.as_mut() else { return };
+        let Some(core) = self.mon.lone.as_mut() else { return };
         let effects = core.handle(now, event);
         if let Some(reason) = core.staleness().map(str::to_owned) {
             if !self.cruelty.has_old_monitor {
@@ -169,7 +204,7 @@ impl World {
         if !self.alive(Node::Mon, inc) {
             return;
         }
-        self.mon_event(MonEvent::Tick);
+        self.tell_mon(inc, MonEvent::Tick);
         self.next_command();
         self.after(SEC, Ev::MonTick(inc));
     }
@@ -181,19 +216,22 @@ impl World {
     }
 
     fn next_command(&mut self) {
-        if self.mon.pending_command.is_some() || self.mon.core.is_none() {
+        if self.mon.pending_command.is_some() || !self.mon.core().is_some_and(MonCore::can_serve) {
             return;
         }
         let Some(command) = self.mon.commands.pop_front() else { return };
+        let three = &mut self.mon.three;
+        let inc = three.leader().map_or(self.mon.inc, |rank| three.process(rank).inc);
+        three.commanded = inc;
         self.mon.next_token += 1;
 
         let token = self.mon.next_token;
         self.mon.pending_command = Some((token, command.clone()));
         self.trace.line(self.now, || format!("operator: {command}"));
-        self.mon_event(MonEvent::LocalCommand { token, command });
+        self.tell_mon(inc, MonEvent::LocalCommand { token, command });
     }
 
-    fn command_answered(&mut self, token: u64, ret: i32, outs: &str) {
+    pub(crate) fn command_answered(&mut self, token: u64, ret: i32, outs: &str) {
         let Some((_, command)) = self.mon.pending_command.take_if(|(t, _)| *t == token) else { return };
         self.trace.line(self.now, || format!("operator is answered: {ret} {outs}"));
 
@@ -214,7 +252,12 @@ impl World {
         self.next_command();
     }
 
-    pub(crate) fn mon_accepted(&mut self, sid: Sid, from: Node, chan: Chan) {
+    pub(crate) fn mon_accepted(&mut self, sid: Sid, inc: u32, from: Node, chan: Chan) {
+        // A monitor outside of the quorum logs nobody in.
+        if !self.mon.core_of(inc).is_some_and(|core| core.is_serving(self.clock_of(Node::Mon))) {
+            return self.leave(sid, 1);
+        }
+
         let role = if chan == Chan::Mgr { Role::Mgr } else { Role::Mon };
         let (entity, name, gid, addrs, caps) = match from {
             Node::Osd(i) => {
@@ -245,6 +288,6 @@ impl World {
             allow_all: caps == "allow *",
             authenticated: true,
         };
-        self.mon_event(MonEvent::Opened(sid, peer));
+        self.tell_mon(inc, MonEvent::Opened(sid, peer));
     }
 }

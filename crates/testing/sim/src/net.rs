@@ -14,7 +14,7 @@ use types::{AddrType, EntityAddr};
 /// A process's place.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum Node {
-    /// The monitor with the manager's role.
+    /// The monitor with the manager's role, or all three monitors.
     Mon,
     Osd(usize),
     Client(usize),

@@ -21,6 +21,8 @@ pub struct Options {
     pub thin_image: bool,
     /// Faults last, an operator acts meanwhile, and bounds are small ([`crate::cruel`]).
     pub cruel: bool,
+    /// With `cruel`: every run has three monitors ([`crate::monitors`]).
+    pub three_monitors: bool,
     /// Hosts fail in whole or in part, and requests have a deadline ([`crate::outages`]).
     pub outages: bool,
     /// With `outages`: an OSD limps in their place.

@@ -3,7 +3,6 @@
 use crate::clock::{MS, SEC, US};
 use crate::cruel::Presence;
 use crate::event::Ev;
-use crate::mon::mon_address;
 use crate::net::{Chan, End, Listener, Node, Sid, address};
 use crate::options::Inject;
 use crate::osd::{LaneWork, OsdNode, OsdRun, TapStore};
@@ -438,7 +437,8 @@ impl World {
             return;
         }
 
-        let sid = self.connect(End { node: Node::Osd(i), inc }, mon_address());
+        let target = self.mon.draw_address();
+        let sid = self.connect(End { node: Node::Osd(i), inc }, target);
         if let Some(run) = self.osds[i].run.as_mut() {
             run.mon = sid;
         }

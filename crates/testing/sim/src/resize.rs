@@ -82,7 +82,7 @@ impl World {
         if !self.maybe_finalize() || !self.resizer.enabled {
             return;
         }
-        let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
+        let Some(map) = self.mon.core().map(|c| c.osdmap()) else { return };
 
         let rng = &mut self.resizer.rng;
         let id = *rng.pick(&self.work.pools);
@@ -168,14 +168,14 @@ impl World {
 
     /// True when every pool has the PGs that the operator wants.
     pub(crate) fn is_resized(&self) -> bool {
-        let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return false };
+        let Some(map) = self.mon.core().map(|c| c.osdmap()) else { return false };
         map.pools.values().all(|p| [p.pg_num, p.pg_num_pending, p.pgp_num] == [p.pg_num_target; 3])
     }
 
     /// After each commit of the monitor: counts splits and merges. They take milliseconds, so faults would
     /// seldom hit one by chance: some of their steps get a fault of their own.
     pub(crate) fn watch_resizes(&mut self) {
-        let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
+        let Some(map) = self.mon.core().map(|c| c.osdmap()) else { return };
         let mut stepped = false;
         for (id, pool) in map.pools.iter() {
             let now = (pool.pg_num, pool.pg_num_pending);

@@ -118,7 +118,7 @@ impl World {
 
     /// Damages one or two copies of an object whose PG is clean.
     fn rot_object(&mut self, pool: PoolId, name: &str) -> Option<PgId> {
-        let map = self.mon.core.as_ref()?.osdmap();
+        let map = self.mon.core()?.osdmap();
         let raw = map.object_to_raw_pg(&ObjectLocator::pool(pool), name.as_bytes())?;
         let pgid = self.any_copy(map.pool(pool)?.raw_pg_to_pg(raw));
         let placed = map.pg_to_up_acting_osds(pgid.pg)?;

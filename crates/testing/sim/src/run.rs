@@ -194,8 +194,12 @@ impl World {
     /// Everything is answered, every OSD up on the newest map, every PG active and clean, nothing waits for
     /// the disk.
     fn is_settled(&mut self) -> bool {
-        let Some(newest) = self.mon.core.as_ref().map(|c| c.osdmap().epoch) else { return false };
+        let Some(newest) = self.mon.core().map(|c| c.osdmap().epoch) else { return false };
         if self.mon.pending_command.is_some() || !self.mon.commands.is_empty() || !self.is_resized() {
+            return false;
+        }
+
+        if self.monitors_complaint().is_some() {
             return false;
         }
 
@@ -218,7 +222,7 @@ impl World {
     }
 
     fn all_pgs(&self) -> Vec<PgId> {
-        let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return Vec::new() };
+        let Some(map) = self.mon.core().map(|c| c.osdmap()) else { return Vec::new() };
         map.pools
             .iter()
             .flat_map(|(id, p)| {
@@ -264,12 +268,16 @@ impl World {
 
     pub(crate) fn describe(&self) -> String {
         let mut out = String::new();
-        match self.mon.core.as_ref() {
+        match self.mon.core() {
             None => out += "mon is down\n",
             Some(m) => out += &format!("mon: osdmap e{}, {} up\n", m.osdmap().epoch, m.osdmap().num_up()),
         }
 
-        for (id, p) in self.mon.core.iter().flat_map(|m| m.osdmap().pools.iter()) {
+        if let Some(complaint) = self.monitors_complaint() {
+            out += &format!("{complaint}\n");
+        }
+
+        for (id, p) in self.mon.core().into_iter().flat_map(|m| m.osdmap().pools.iter()) {
             let now = p.pg_num;
             let pending = p.pg_num_pending;
             let placed = p.pgp_num;
@@ -336,7 +344,7 @@ impl World {
     }
 
     fn compare_copies(&self, pg: PgId) -> Result<usize, String> {
-        let Some(placed) = self.mon.core.as_ref().and_then(|c| c.osdmap().pg_to_up_acting_osds(pg)) else {
+        let Some(placed) = self.mon.core().and_then(|c| c.osdmap().pg_to_up_acting_osds(pg)) else {
             return Ok(0);
         };
 

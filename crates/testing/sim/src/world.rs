@@ -8,6 +8,7 @@ use crate::clock::{MS, SEC, US};
 use crate::cruel::Cruelty;
 use crate::event::Ev;
 use crate::mon::MonNode;
+use crate::monitors::state::Monitors;
 use crate::nemesis::{Nemesis, Upgrade};
 use crate::net::{Net, Node};
 use crate::options::{Inject, Options};
@@ -136,8 +137,12 @@ impl World {
         };
 
         let is_ordinary = !opts.healthy && opts.only.is_none() && opts.inject.is_none() && !is_erasure;
-        let upgrade = Upgrade::new(seed, is_ordinary && !opts.outages, opts.upgrade);
+        let upgrade = Upgrade::new(seed, is_ordinary && !opts.outages && !opts.three_monitors, opts.upgrade);
         let level = if upgrade.enabled { StorageLevel::V1 } else { StorageLevel::NEWEST };
+
+        // A monitor that stays away would hold an upgrade back, and planted bugs keep their seeds.
+        let may_have_three = opts.cruel && !upgrade.enabled && opts.inject.is_none();
+        let has_three_monitors = opts.three_monitors || (may_have_three && Monitors::are_drawn(seed));
 
         let cruelty = Cruelty::new(seed, osds, level);
         let mut mon_options = if opts.outages { Outages::mon_options() } else { nemesis.mon_options() };
@@ -158,7 +163,7 @@ impl World {
             osds: (0..osds)
                 .map(|i| OsdNode::new(i, fsid, crate::tight::disk_bytes(seed, &opts, i), &mut rng))
                 .collect(),
-            mon: MonNode::new(seed, fsid, level, mon_options),
+            mon: MonNode::new(seed, fsid, level, mon_options, has_three_monitors),
             clients: Vec::new(),
             oracle: Oracle::default(),
             work: Workload::new(seed, &opts, is_erasure),
@@ -258,6 +263,7 @@ impl World {
                 self.watch_resizes();
             }
             Ev::MonStart => self.start_mon(),
+            Ev::Monitors(ev) => self.on_monitors(ev),
             Ev::ClientMonLink(c) => self.link_client_mon(c),
             Ev::ClientTick(c) => self.on_client_tick(c),
             Ev::ClientNext(c) => self.on_client_next(c),
@@ -277,7 +283,7 @@ impl World {
     /// True while the process lives in this incarnation.
     pub fn alive(&self, node: Node, inc: u32) -> bool {
         match node {
-            Node::Mon => self.mon.core.is_some() && self.mon.inc == inc,
+            Node::Mon => self.mon.core_of(inc).is_some(),
             Node::Osd(i) => self.osds.get(i).is_some_and(|osd| osd.run.is_some() && osd.inc == inc),
             Node::Client(_) => true,
         }

@@ -120,8 +120,8 @@ impl World {
     /// The operator keeps the clients away and tries that on copies of the disks, since nothing can make an
     /// old monitor safe for OSDs that have missed the same maps. In the end all get their real stores back.
     pub(super) fn monitor_goes_back(&mut self) -> bool {
-        // The commands of those runs would be lost with the old store.
-        if self.resizer.enabled || self.upgrade.enabled {
+        // The commands of those runs would be lost with the old store. Three monitors have their own faults.
+        if self.resizer.enabled || self.upgrade.enabled || self.mon.are_three() {
             return false;
         }
 

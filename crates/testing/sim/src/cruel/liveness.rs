@@ -64,8 +64,11 @@ impl World {
 
     /// Something that the cluster has yet to do.
     fn complaint(&self) -> Option<String> {
-        if self.mon.core.is_none() || self.mon.pending_command.is_some() || !self.mon.commands.is_empty() {
+        if self.mon.core().is_none() || self.mon.pending_command.is_some() || !self.mon.commands.is_empty() {
             return Some("the monitor has not answered".to_owned());
+        }
+        if let Some(complaint) = self.monitors_complaint() {
+            return Some(complaint);
         }
 
         for osd in 0..self.osds.len() {

@@ -22,7 +22,7 @@ impl World {
         if !self.opts.cruel || self.cruelty.has_old_monitor {
             return;
         }
-        let Some(core) = &self.mon.core else { return };
+        let Some(core) = &self.mon.lone else { return };
         let map = core.osdmap();
 
         self.cruelty.oldest_kept = Epoch(core.view().osd.history.first);
@@ -31,18 +31,45 @@ impl World {
         }
     }
 
+    /// To be called when one of three monitors has changed its state.
+    pub(crate) fn note_members_osdmap(&mut self, rank: usize) {
+        let Some(core) = self.mon.three.nodes[rank].core() else { return };
+        let map = core.osdmap();
+
+        self.cruelty.oldest_kept = self.cruelty.oldest_kept.max(Epoch(core.view().osd.history.first));
+        if self.cruelty.maps.last().is_none_or(|last| last.epoch < map.epoch) {
+            self.cruelty.maps.push(map.clone());
+        } else if !self.is_in_history(map) {
+            self.fail(format!("mon.{} has a second map e{}", core.name(), map.epoch));
+        }
+    }
+
+    /// True if this is the map that the monitors first made for its epoch.
+    fn is_in_history(&self, map: &OsdMap) -> bool {
+        let Some(first) = self.maps_since(map.epoch).first() else { return false };
+
+        // Encoding is dear, but not every map knows its checksum.
+        (first.crc.is_some() && first.crc == map.crc) || first.stored_bytes() == map.stored_bytes()
+    }
+
     /// To be called after each event of an OSD, with its epoch before it. Whatever history it has had, it may
     /// act on no map that differs from the monitor's.
     pub(crate) fn check_map_is_the_monitors(&mut self, osd: usize, before: Epoch) {
-        let (Some(run), Some(mon)) = (&self.osds[osd].run, &self.mon.core) else { return };
+        let Some(run) = &self.osds[osd].run else { return };
         let own = run.core.map();
-        if !self.cruelty.has_old_monitor || own.epoch == before {
+        if own.epoch == before {
             return;
         }
 
-        let Some(monitors) = mon.view().osd.full_at(own.epoch.0) else { return };
-        if own.stored_bytes() != monitors.stored_bytes() {
-            self.fail(format!("osd.{osd} acts on a map e{} that is not the monitor's", monitors.epoch));
+        let differs = match &self.mon.lone {
+            Some(mon) if self.cruelty.has_old_monitor => {
+                let monitors = mon.view().osd.full_at(own.epoch.0);
+                monitors.is_some_and(|monitors| own.stored_bytes() != monitors.stored_bytes())
+            }
+            _ => self.mon.are_three() && !self.is_in_history(own),
+        };
+        if differs {
+            self.fail(format!("osd.{osd} acts on a map e{} that is not the monitor's", own.epoch));
         }
     }
 

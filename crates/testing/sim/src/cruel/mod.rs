@@ -50,6 +50,7 @@ impl World {
                 osd = self.draw_osd();
             }
             self.take_any_step(osd);
+            self.maybe_strike_monitors();
 
             is_at_once = self.cruelty.rng.chance(350);
             let longest = if is_at_once { 30 * MS } else { 4 * SEC };

@@ -93,7 +93,7 @@ impl World {
 
     /// True if no command waits, so that the next one takes effect at once.
     fn is_monitor_idle(&self) -> bool {
-        self.mon.core.is_some() && self.mon.commands.is_empty()
+        self.mon.core().is_some() && self.mon.commands.is_empty()
     }
 
     /// Gives a dead OSD's number to a new, empty disk.

@@ -29,7 +29,7 @@ impl World {
     }
 
     pub(crate) fn monitors_map(&self) -> &OsdMap {
-        self.mon.core.as_ref().expect("no outage ends the monitor").osdmap()
+        self.mon.core().expect("no outage ends the monitor").osdmap()
     }
 
     pub(crate) fn suffer_outages(&mut self) {

@@ -51,6 +51,14 @@ fn faults_that_last_lose_nothing() {
 }
 
 #[test]
+fn three_monitors_keep_one_history_while_their_stores_fail() {
+    for seed in testkit::seeds([1]) {
+        let outcome = guard(seed, Options { cruel: true, three_monitors: true, ..Options::default() });
+        assert_eq!(outcome.violation, None, "cargo xtask sim --three-monitors --seed {seed}");
+    }
+}
+
+#[test]
 fn copies_that_were_away_are_recovered_by_ranges() {
     for cruel in [false, true] {
         let has_partial_recoveries = |seed| {
