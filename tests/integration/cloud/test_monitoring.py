@@ -199,3 +199,15 @@ def test_after_a_rotation_a_client_that_leaves_at_once_is_recorded(module_cluste
         wait_until("a line in the log", lambda: log.read_text().endswith("\n"))
 
     assert json.loads(log.read_text())["path"] == USERS
+
+
+def test_a_request_is_answered_after_its_audit_line_is_synced(admin, module_cluster, background, name, tmp_path):
+    calls = tmp_path / "calls"
+    tracer = background.start("strace", "strace -f -y -e trace=fdatasync -o", calls, "-p", module_cluster.pid("cloud"))
+    wait_until("strace to attach", lambda: "attached" in background.log("strace"))
+
+    admin.ok("POST", "/identity/v3/projects", {"project": {"name": name}})
+    assert "cloud.audit.log" in calls.read_text()
+
+    tracer.terminate()
+    tracer.wait()

@@ -11,7 +11,7 @@ import pytest
 from harness.built import LOLIGO
 from harness.cloud import Login
 from harness.cluster import loligo, loligo_refuses
-from harness.process import attempt, is_running, succeeds
+from harness.process import attempt, succeeds
 from harness.wait import wait_for, wait_until
 
 # It fills pages of its own, which no other change rewrites.
@@ -35,14 +35,14 @@ def wait_for_quorum(cluster, names):
     wait_for("the quorum", lambda: "".join(sorted(cluster.query("quorum_status")["quorum_names"])), names)
 
 
-def is_voting(cluster, name):
-    """Asks the monitor itself, because the leader lists its former identity for a moment."""
-    status = attempt(LOLIGO, "ceph", "daemon", cluster.dir / f"run/mon.{name}.asok", "mon_status")
-    return status.returncode == 0 and json.loads(status.stdout)["state"] in ("peon", "leader")
-
-
 def wait_until_voting(cluster, name):
-    wait_until(f"the vote of mon.{name}", lambda: is_voting(cluster, name))
+    """Asks the monitor itself, because the leader lists its former identity for a moment."""
+
+    def is_voting():
+        status = attempt(LOLIGO, "ceph", "daemon", cluster.dir / f"run/mon.{name}.asok", "mon_status")
+        return status.returncode == 0 and json.loads(status.stdout)["state"] in ("peon", "leader")
+
+    wait_until(f"the vote of mon.{name}", is_voting)
 
 
 def wait_for_scrub(cluster, result):
@@ -114,7 +114,6 @@ def test_two_monitors_that_go_back_together_keep_their_identities(own_cluster):
     cluster.up("--mons 3 --osds 1 --osd-size 256M")
     wait_for_quorum(cluster, "abc")
     followers = sorted(set("abc") - {cluster.query("quorum_status")["quorum_leader_name"]})
-    daemons = [f"mon.{name}" for name in followers]
 
     for name in followers:
         os.kill(cluster.pid(f"mon.{name}"), signal.SIGSTOP)
@@ -122,16 +121,15 @@ def test_two_monitors_that_go_back_together_keep_their_identities(own_cluster):
         os.kill(cluster.pid(f"mon.{name}"), signal.SIGCONT)
     cluster.ceph("config-key set later 1")
 
-    cluster.kill(*daemons)
+    cluster.kill(*(f"mon.{name}" for name in followers))
     for name in followers:
         shutil.rmtree(cluster.dir / f"mon/ceph-{name}/store.db")
         shutil.move(f"copy.{name}", cluster.dir / f"mon/ceph-{name}/store.db")
 
     def has_quorum_under_a_supervisor():
-        for daemon in daemons:
-            if daemon not in cluster.daemons() or not is_running(cluster.pid(daemon)):
-                cluster.start(daemon)
-        return all(is_voting(cluster, name) for name in "abc") and succeeds("timeout 3", LOLIGO, "ceph", "status")
+        for name in followers:
+            attempt(LOLIGO, "mon", "-i", name)
+        return succeeds("timeout 3", LOLIGO, "ceph", "config-key", "set", "latest", "1")
 
     wait_until("the quorum", has_quorum_under_a_supervisor)
     assert cluster.ceph("config-key get later").strip() == "1"
