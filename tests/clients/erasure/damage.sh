@@ -78,7 +78,7 @@ order deep-scrub "$PG" active+clean
 
 say "a shard of an object is removed"
 stop_all
-shard 3 wrong0 remove >/dev/null
+shard 3 wrong0 remove --force >/dev/null
 start_all
 is_served wrong0
 order repair "$PG" active+clean

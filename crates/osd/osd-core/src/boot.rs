@@ -127,6 +127,13 @@ impl OsdCore {
         if self.awaits_other_process() {
             return;
         }
+        if self.is_known_copy() {
+            let reason = format!(
+                "this store is a copy of the disk of osd.{me}, which has run beside it. Remove the copy, or \
+                 run `ceph osd lost {me}` if the original is gone for good"
+            );
+            return self.stop(reason, true);
+        }
 
         // Only now: a former disk or a copy must not move the real OSD to its own host.
         self.claim_crush_location();
@@ -249,7 +256,7 @@ impl OsdCore {
         }
     }
 
-    fn up_thru(&self) -> Epoch {
+    pub(crate) fn up_thru(&self) -> Epoch {
         self.map.info(self.cfg.whoami).map_or(Epoch(0), |i| i.up_thru)
     }
 

@@ -146,6 +146,8 @@ pub struct OsdCore {
     pub(crate) meter: crate::latency_meter::LatencyMeter,
     /// The reads by which an OSD that limps measures its device.
     pub(crate) probe_fetch: Fetch,
+    /// The reads for the removal of a kept copy.
+    pub(crate) kept_fetch: Fetch,
     pub(crate) leases: Leases,
     pub(crate) lease_work: LeaseWork,
     pub(crate) space: pg::SpaceReservations,
@@ -294,9 +296,12 @@ impl OsdCore {
         mut random: Box<dyn FnMut() -> u64>,
         store: &mut dyn ObjectStore,
     ) -> Result<OsdCore, LoadError> {
-        let sb = Superblock::load(store)?;
+        let mut sb = Superblock::load(store)?;
         if !planted!(cfg, TrustsAnyStore) {
             sb.check_owner(cfg.fsid, cfg.whoami)?;
+        }
+        if sb.resumed_from == Epoch(0) {
+            sb.resumed_from = sb.newest_map;
         }
 
         let mut maps = MapStore::new(cfg.map_cache);
@@ -338,6 +343,7 @@ impl OsdCore {
             fair_queue: FairQueue::new(cfg.fairness),
             meter: Default::default(),
             probe_fetch: Fetch::uncached(CollId::Meta),
+            kept_fetch: Fetch::new(CollId::Meta),
             cfg,
             process_options: BTreeMap::new(),
             sb,
@@ -599,6 +605,12 @@ impl OsdCore {
         }
     }
 
+    pub(crate) fn save_superblock(&mut self, store: &mut dyn ObjectStore) {
+        let mut txn = objstore::Transaction::new();
+        self.sb.save(&mut txn);
+        self.queue(store, txn, TokenOwner::Nobody);
+    }
+
     fn on_committed(&mut self, token: CommitToken, store: &mut dyn ObjectStore) {
         // Commits come in queue order; what lies before this token was dropped with its PG.
         while let Some((front, owner)) = self.tokens.front().copied() {
@@ -659,6 +671,7 @@ impl OsdCore {
             self.tick_map_check();
             self.tick_stalls(store);
             self.tick_fullness(store);
+            self.tick_kept_copies(store);
             self.tend_maps(store);
         }
 

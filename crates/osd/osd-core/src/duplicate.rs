@@ -2,7 +2,8 @@
 //!
 //! The monitors mark an OSD down when another process boots with its id, because they cannot tell a copy from
 //! a restart. So a process that finds its id up at another address first pings that address. If it is
-//! answered, it ends without a boot, and the cluster never sees its outdated data.
+//! answered, it ends without a boot, and the cluster never sees its outdated data. Its store remembers that,
+//! or it would take over while the original restarts.
 
 use crate::config::planted;
 use crate::core::{OsdCore, Phase};
@@ -42,6 +43,12 @@ impl OsdCore {
             self.ping_other_process();
         }
         must_wait
+    }
+
+    /// True if this store has proven to be a copy, and no operator has given up the original since.
+    pub(crate) fn is_known_copy(&self) -> bool {
+        let lost_at = self.map.info(self.cfg.whoami).map_or(Epoch(0), |info| info.lost_at);
+        self.sb.duplicate_since > Epoch(0) && lost_at <= self.sb.duplicate_since
     }
 
     /// Called when the map has this process up, or no longer has the other one.
@@ -130,6 +137,14 @@ impl OsdCore {
     }
 
     pub(crate) fn tick_duplicates(&mut self, store: &mut dyn ObjectStore) {
+        if let Some(other) = &self.duplicates.other
+            && self.duplicates.end.is_some()
+            && self.sb.duplicate_since < other.up_from
+        {
+            self.sb.duplicate_since = other.up_from;
+            self.save_superblock(store);
+        }
+
         if let Some((_, reason)) = self.duplicates.end.take_if(|(at, _)| self.mono >= *at) {
             self.stop(reason, true);
         } else if self.duplicates.other.is_some() {

@@ -62,10 +62,17 @@ impl OsdCore {
             return self.request_full_map(newest.next());
         }
 
-        let reason = format!(
-            "this OSD's OSDMap e{newest} is of {}, but the monitors' is of {}: they have different histories. \
-             If the monitors' store has gone back, stop them, and use a newer store or `loligo mon rebuild`",
+        self.leave_other_history(&format!(
+            "this OSD's OSDMap e{newest} is of {}, but the monitors' is of {}",
             ours.modified, theirs.modified
+        ));
+    }
+
+    /// Stops the OSD, since `cause` shows that the monitors' maps do not follow from its own.
+    pub(crate) fn leave_other_history(&mut self, cause: &str) {
+        let reason = format!(
+            "{cause}: they have different histories. If the monitors' store has gone back, stop them, and \
+             use a newer store or `loligo mon rebuild`"
         );
         if self.phase == Phase::Active {
             return self.stop(reason, true);

@@ -77,6 +77,10 @@ impl OsdCore {
             let newest = self.sb.newest_map;
             self.queue(store, txn, TokenOwner::Maps(newest));
         }
+        if let Some(pool) = taken.unknown_pool {
+            let cause = format!("this OSD has pool {pool}, which the monitors have never created");
+            return self.leave_other_history(&cause);
+        }
         self.follow_mismatch(taken.mismatch);
     }
 
@@ -142,6 +146,7 @@ impl OsdCore {
             self.advance_to(map, store);
         }
 
+        self.check_store_age(store);
         self.find_premerges();
         if self.phase == Phase::Active || matches!(self.phase, Phase::Stopping { .. }) {
             self.activate_all(store);

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use thiserror::Error;
 use types::osdmap::{OsdMap, OsdMapIncremental, reads_every_encoding};
-use types::{Epoch, Fsid};
+use types::{Epoch, Fsid, PoolId};
 
 /// Why a map message was refused.
 #[derive(Debug, Error)]
@@ -50,6 +50,8 @@ pub struct TakenMaps {
     pub missing_from: Option<Epoch>,
     /// The epoch whose incremental does not lead to the map that it promises. Nothing from there on is taken.
     pub mismatch: Option<Epoch>,
+    /// A pool of ours that the next full map has never known. Nothing from that map on is taken.
+    pub unknown_pool: Option<PoolId>,
 }
 
 #[derive(Debug, Default)]
@@ -161,6 +163,16 @@ impl MapStore {
                 break;
             };
 
+            // No checksum ties a full map to the one before it.
+            if let Some(previous) = &previous
+                && msg.maps.contains_key(&next)
+            {
+                taken.unknown_pool = pool_unknown_to(&map, previous);
+                if taken.unknown_pool.is_some() {
+                    break;
+                }
+            }
+
             // Copies, or they would keep the message's whole buffer.
             let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
             let full = msg.maps.get(&next).map_or_else(|| map.stored_bytes(), own);
@@ -220,6 +232,22 @@ impl MapStore {
             n += 1;
         }
     }
+}
+
+/// A pool of `earlier` that was never created in the history of `later`. Ids are not used twice.
+fn pool_unknown_to(later: &OsdMap, earlier: &OsdMap) -> Option<PoolId> {
+    for (id, pool) in earlier.pools.iter() {
+        let is_known = match later.pool(*id) {
+            // The encodings of old releases lack the time.
+            Some(same) if same.create_time.is_zero() || pool.create_time.is_zero() => true,
+            Some(same) => same.create_time == pool.create_time,
+            None => id.0 <= i64::from(later.pool_max),
+        };
+        if !is_known {
+            return Some(*id);
+        }
+    }
+    None
 }
 
 /// Encodes the stored maps of a message anew, if the peer is too old for them.

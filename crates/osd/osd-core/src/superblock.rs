@@ -22,11 +22,16 @@ pub struct Superblock {
     pub mounted: Epoch,
     /// Newest epoch up to which it served before it stopped.
     pub clean_thru: Epoch,
+    /// The newest map that the store had when the OSD last ran on it. It is set from a start until the OSD
+    /// is up, while `newest_map` moves on, and is 0 otherwise.
+    pub resumed_from: Epoch,
+    /// The `up_from` of another process that has answered as this OSD, so that this store is a copy; or 0.
+    pub duplicate_since: Epoch,
 }
 
 impl Encode for Superblock {
     fn encode(&self, e: &mut Encoder) {
-        e.versioned(1, 1, |e| {
+        e.versioned(2, 1, |e| {
             e.put(&self.cluster_fsid);
             e.put(&self.osd_fsid);
             e.put(&self.whoami);
@@ -34,13 +39,15 @@ impl Encode for Superblock {
             e.put(&self.newest_map);
             e.put(&self.mounted);
             e.put(&self.clean_thru);
+            e.put(&self.resumed_from);
+            e.put(&self.duplicate_since);
         });
     }
 }
 
 impl Decode for Superblock {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (_, mut d) = d.open("loligo osd superblock", 1)?;
+        let (version, mut d) = d.open("loligo osd superblock", 2)?;
         Ok(Superblock {
             cluster_fsid: d.get()?,
             osd_fsid: d.get()?,
@@ -49,6 +56,8 @@ impl Decode for Superblock {
             newest_map: d.get()?,
             mounted: d.get()?,
             clean_thru: d.get()?,
+            resumed_from: if version >= 2 { d.get()? } else { Epoch(0) },
+            duplicate_since: if version >= 2 { d.get()? } else { Epoch(0) },
         })
     }
 }

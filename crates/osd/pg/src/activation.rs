@@ -46,6 +46,7 @@ impl Pg {
         };
         self.info.last_epoch_started = started_epoch;
         self.info.last_interval_started = started_interval;
+        self.info.is_outdated = false;
 
         self.primary.activation_epoch = started_epoch;
         self.primary.committed_to = self.info.last_update;

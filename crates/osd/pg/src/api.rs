@@ -148,6 +148,8 @@ pub enum PgEvent {
     },
     /// For the PG's scrub.
     Scrub(ScrubEvent),
+    /// The OSD's store is an old copy of the one that it last ran on. This comes before the first `ActMap`.
+    StoreOutdated,
 }
 
 impl PgEvent {
@@ -368,6 +370,7 @@ pub enum Planted {
     PeeredCountsAsStarted,
     LostOsdVouches,
     NewDiskVouches,
+    OldDiskVouches,
     GapCountsAsIdle,
     SkipsKeptMaps,
     PurgesWhileUnfound,

@@ -272,6 +272,12 @@ impl Engine {
             return Outcome { corrupt: Some(op.oid.head()), ..refuse(Errno::EIO) };
         };
 
+        // An object that the log says exists is lost here, not absent. Entries from before `mark-complete`
+        // do not count: the operator has given up the objects that the copy lacked.
+        if !head.exists && ctx.log.has_written_after(&head.oid, ctx.epoch_created) {
+            return Outcome { corrupt: Some(head.oid.clone()), ..refuse(Errno::EIO) };
+        }
+
         // Watches are stored with their object, and a new primary learns of them at its first use.
         if ctx.is_primary && head.exists && !self.watches.knows_all(&head.oid, &head.info) {
             return Outcome { unknown_watches: Some(Box::new(head.info.clone())), ..Outcome::default() };

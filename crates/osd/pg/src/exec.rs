@@ -2,7 +2,7 @@
 
 use crate::api::PgConfig;
 use crate::info::PgCounters;
-use crate::log::LogEntry;
+use crate::log::{LogEntry, PgLog};
 use crate::map::PoolView;
 use crate::missing::Missing;
 use bytes::Bytes;
@@ -48,6 +48,9 @@ pub struct ExecCtx<'a> {
     pub last_user_version: u64,
     /// Objects that are not here (yet): listings name them all the same.
     pub missing: &'a Missing,
+    pub log: &'a PgLog,
+    /// When the PG was created, or began anew from a partial copy.
+    pub epoch_created: Epoch,
     /// What the last scrub found.
     pub scrub_findings: Option<&'a osd_ops::inconsistent::Findings>,
     /// Snapshots that the map says are removed: not cloned for.

@@ -46,6 +46,7 @@ pub fn fuzz_pg_meta(data: &[u8]) {
     let _ = denc::from_bytes_exact::<crate::scrub_msg::ScrubRecord>(&b);
     let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentObject>(&b);
     let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentSnapset>(&b);
+    let _ = denc::from_bytes_exact::<crate::kept::KeptCopy>(&b);
     let _ = crate::persist::decode_entry(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::log::LogDup>>(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::info::PastInterval>>(&b);

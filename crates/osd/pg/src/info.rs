@@ -192,6 +192,11 @@ record! {
         /// The PG's creation, three times: its scrub stamps while it has no record of scrubs.
         scrub_stamps: Vec<Utime>,
     }
+    since 2 {
+        /// The OSD was started from an old copy of its disk, and this copy has not been activated since. It
+        /// may have acknowledged writes that it no longer has.
+        is_outdated: bool = false,
+    }
 }
 
 impl PgInfo {
@@ -213,6 +218,11 @@ impl PgInfo {
     /// No change was ever recorded.
     pub fn is_empty(&self) -> bool {
         self.last_update.version == 0
+    }
+
+    /// True if the copy has changes, and has had no part in the PG since that was `created` anew.
+    pub(crate) fn predates(&self, created: Epoch) -> bool {
+        !self.is_empty() && self.last_update.epoch.max(self.last_epoch_started) < created
     }
 
     /// True when the copy lacks objects that its log names.

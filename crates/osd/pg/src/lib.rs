@@ -49,6 +49,7 @@ mod growth;
 mod hash_range;
 pub mod info;
 mod jobs;
+pub mod kept;
 pub mod lease;
 mod lease_wait;
 pub mod log;

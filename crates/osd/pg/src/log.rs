@@ -10,7 +10,7 @@ use crate::request_index::RequestIndex;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::{BTreeMap, VecDeque};
-use types::{EVersion, HObject, ReqId, Utime};
+use types::{EVersion, Epoch, HObject, ReqId, Utime};
 
 /// The kind of change that an entry made to its object.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, PartialOrd, Ord, Default)]
@@ -213,7 +213,17 @@ impl PgLog {
 
     /// Version of the newest entry that changed `oid`. It walks the log.
     pub fn newest_of(&self, oid: &HObject) -> Option<EVersion> {
-        self.entries.iter().rev().find(|e| e.changes_object() && e.oid == *oid).map(|e| e.version)
+        self.last_change_of(oid).map(|e| e.version)
+    }
+
+    /// True if the last change of `oid` came after `epoch`, and left it in existence. It walks the log.
+    pub(crate) fn has_written_after(&self, oid: &HObject, epoch: Epoch) -> bool {
+        self.last_change_of(oid).is_some_and(|e| !e.is_delete() && e.version.epoch > epoch)
+    }
+
+    fn last_change_of(&self, oid: &HObject) -> Option<&LogEntry> {
+        // The hash rules out nearly every entry without a look at its name.
+        self.entries.iter().rev().find(|e| e.oid.hash == oid.hash && e.changes_object() && e.oid == *oid)
     }
 
     /// Appends an entry.
@@ -343,7 +353,6 @@ pub fn dups_of(e: &LogEntry) -> impl Iterator<Item = LogDup> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::Epoch;
 
     #[test]
     fn a_trim_gives_back_the_memory_of_a_long_log() {

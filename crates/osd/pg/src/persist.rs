@@ -176,14 +176,19 @@ pub(crate) fn is_user_object(pgid: SpgId, oid: &HObject) -> bool {
     oid.pool == pgid.pg.pool && !oid.name.is_empty()
 }
 
-/// PGs that have a collection.
+/// True for the name of a [kept](crate::kept) copy.
+pub(crate) fn is_kept(name: SpgId) -> bool {
+    name.shard < ShardId::NO_SHARD
+}
+
+/// PGs that have a collection. Kept copies do not count.
 pub fn stored_pgs(store: &dyn ObjectStore) -> Vec<SpgId> {
     store
         .collections()
         .into_iter()
         .filter_map(|c| match c {
-            CollId::Pg(pg) => Some(pg),
-            CollId::Meta => None,
+            CollId::Pg(pg) if !is_kept(pg) => Some(pg),
+            _ => None,
         })
         .collect()
 }

@@ -68,6 +68,8 @@ pub(crate) enum OnCommit {
     LocalOp(u64),
     /// Our own activation is durable.
     Activated,
+    /// The activation by our primary is durable.
+    ReplicaActivated,
     /// A pulled object is durable here.
     Pulled(HObject),
     /// History that says "clean" is durable: strays may go.
@@ -404,6 +406,10 @@ impl Pg {
             }
             PgEvent::Force { bits, on } => self.force(ctx, bits, on),
             PgEvent::Scrub(event) => self.scrub_event(ctx, event),
+            PgEvent::StoreOutdated => {
+                self.info.is_outdated = true;
+                self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
+            }
         }
 
         if is_idle_time && self.state != PgState::Gone {
@@ -535,6 +541,7 @@ impl Pg {
             }
             OnCommit::LocalOp(seq) => self.op_acked(ctx, self.whoami, seq),
             OnCommit::Activated => self.activated(ctx, self.whoami),
+            OnCommit::ReplicaActivated => self.request_replica_up_thru(ctx),
             OnCommit::Pulled(oid) => self.pulled(ctx, &oid),
             OnCommit::CleanRecorded => {
                 self.primary.clean_recorded = true;
@@ -818,7 +825,7 @@ impl Pg {
             PgMsg::Push(_) | PgMsg::BackfillProgress(_) if from_primary => {
                 return (!self.on_job_message(ctx, from, &msg, fetch)).then_some(msg);
             }
-            PgMsg::Remove(_) if from_primary => self.on_remove(ctx),
+            PgMsg::Remove(r) if from_primary => self.on_remove(ctx, &r),
             PgMsg::Reserve(r) if from_primary => self.on_reserve(ctx, from, &r),
             PgMsg::Release(r) if from_primary => self.on_release(ctx, &r),
             PgMsg::ReserveReply(r) if primary => self.on_reserve_reply(ctx, from, &r),

@@ -201,6 +201,8 @@ impl Pg {
             at_version: self.next_version(),
             last_user_version: self.info.last_user_version,
             missing: &self.missing,
+            log: &self.log,
+            epoch_created: self.info.history.epoch_created,
             scrub_findings: self.scrub.findings.as_ref(),
             removed_snaps: &removed_snaps,
             pool,

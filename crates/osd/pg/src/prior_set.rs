@@ -16,7 +16,7 @@ use types::{Epoch, OsdId};
 struct Witnesses {
     /// The copies that can tell whether the interval took writes.
     heard: usize,
-    /// The members that are down, and not declared lost.
+    /// The members that are down or run on an old copy of their disk, and are not declared lost.
     may_return: BTreeSet<Member>,
 }
 
@@ -74,7 +74,11 @@ impl Pg {
         let mut lost = 0;
         for peer in members(self.pgid, &interval.acting) {
             if self.map.is_up(peer.osd) {
-                witnesses.heard += usize::from(self.vouches_for(peer, interval));
+                if self.vouches_for(peer, interval) {
+                    witnesses.heard += 1;
+                } else if self.may_have_newer_disk(peer, interval) {
+                    witnesses.may_return.insert(peer);
+                }
                 continue;
             }
 
@@ -104,7 +108,7 @@ impl Pg {
         let own = (&self.whoami, &self.info);
         let copies = self.primary.peer_info.iter().chain([own]);
         let positions: BTreeSet<_> = copies
-            .filter(|(copy, _)| self.map.is_up(copy.osd))
+            .filter(|(copy, info)| self.map.is_up(copy.osd) && !info.is_outdated)
             .filter(|(_, info)| info.last_epoch_started >= epoch && !info.is_incomplete())
             .map(|(copy, _)| copy.shard)
             .collect();
@@ -117,10 +121,21 @@ impl Pg {
         !self.map.exists(osd) || self.map.lost_at(osd) > self.map.up_from(osd)
     }
 
+    /// True if a member runs on an old copy of its disk, and no operator has given up the disk of `interval`.
+    fn may_have_newer_disk(&self, peer: Member, interval: &PastInterval) -> bool {
+        let is_outdated = self.info_of(peer).is_some_and(|info| info.is_outdated);
+        is_outdated && self.map.lost_at(peer.osd) <= interval.last
+    }
+
     /// True if the info of a member of `interval` shows whether that interval took writes. A new, empty disk
-    /// under the member's number would deny them, and a stale copy would win.
+    /// under the member's number would deny them, and so would an old copy of its disk. A stale copy would
+    /// then win.
     fn vouches_for(&self, peer: Member, interval: &PastInterval) -> bool {
         let Some(info) = self.info_of(peer) else { return true };
+        let is_same_process = self.map.up_from(peer.osd) <= interval.last;
+        if info.is_outdated && !is_same_process && !planted!(self.cfg, OldDiskVouches) {
+            return false;
+        }
         if info.last_epoch_started >= interval.first || planted!(self.cfg, NewDiskVouches) {
             return true;
         }
@@ -133,6 +148,6 @@ impl Pg {
         // Of any other interval, a blank copy may only have missed the activation. That is certain while the
         // same process runs.
         let is_blank = info.last_epoch_started.0 == 0 || info.is_incomplete();
-        !is_blank || self.map.up_from(peer.osd) <= interval.last
+        !is_blank || is_same_process
     }
 }

@@ -52,6 +52,9 @@ impl Pg {
             rests: remaining,
         } = activate;
         self.learn_older(ctx, &remaining);
+        if reset {
+            self.keep_former_copy(ctx, primary_info.history.epoch_created);
+        }
 
         // Only the differences from these are stored.
         let old_log = self.log.clone();
@@ -103,6 +106,7 @@ impl Pg {
             history: self.info.history.clone(),
             purged_snaps: primary_info.purged_snaps,
             scrub_stamps: primary_info.scrub_stamps,
+            is_outdated: false,
         };
         self.info.history.merge(&primary_info.history);
         self.info.history.same_interval_since = our_interval;
@@ -119,7 +123,16 @@ impl Pg {
         self.state = PgState::ReplicaActive;
         let activated = primary_info.last_epoch_started;
         let ack = ActivateAck { activated, info: self.info.clone(), ..ActivateAck::default() };
-        self.queue(ctx, txn, meta, vec![OnCommit::Send(from, Box::new(PgMsg::ActivateAck(ack)))]);
+        let send_ack = OnCommit::Send(from, Box::new(PgMsg::ActivateAck(ack)));
+        self.queue(ctx, txn, meta, vec![send_ack, OnCommit::ReplicaActivated]);
+    }
+
+    /// Has the monitors record that this OSD took part in the interval. Nothing waits for that: it only lets
+    /// the OSD notice when it is started from an older copy of its disk.
+    pub(crate) fn request_replica_up_thru(&self, ctx: &mut PgCtx<'_>) {
+        if self.acts(self.whoami) && self.map.up_thru(self.whoami.osd) < self.interval() {
+            ctx.out.push(PgEffect::RequestUpThru(self.interval()));
+        }
     }
 
     /// The primary answers with an activation that makes this copy a backfill target.
@@ -273,8 +286,9 @@ impl Pg {
     }
 
     /// The primary is clean in this very interval, or its message would have been dropped as stale.
-    pub(crate) fn on_remove(&mut self, ctx: &mut PgCtx<'_>) {
+    pub(crate) fn on_remove(&mut self, ctx: &mut PgCtx<'_>, remove: &Remove) {
         if self.state == PgState::Stray && !self.placement.names(self.pgid, self.whoami) {
+            self.keep_former_copy(ctx, remove.history.epoch_created);
             self.remove_stray(ctx);
         }
     }

@@ -12,7 +12,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::osdmap::{NewMap, OsdMapIncremental, flag, state};
-use types::{AddrType, AddrVec, EntityAddr, EntityName, Epoch, Fsid, OsdId, OsdMap, Utime};
+use types::pool::PgPool;
+use types::{AddrType, AddrVec, EntityAddr, EntityName, Epoch, Fsid, OsdId, OsdMap, PoolId, Utime};
 
 const FEATURES: Features = Features(types::features::SUPPORTED);
 const FSID: Fsid = Fsid([1; 16]);
@@ -24,11 +25,14 @@ fn addrs(port: u16, nonce: u32) -> AddrVec {
     AddrVec(vec![EntityAddr::new(AddrType::Msgr2, SocketAddr::from(([192, 0, 2, 1], port)), nonce)])
 }
 
-fn load(config: OsdConfig) -> Result<(OsdCore, MemStore), LoadError> {
+fn new_store() -> MemStore {
     let mut store = MemStore::default();
     store.queue(Superblock::mkfs(FSID, UUID, OsdId(0)), CommitToken(0)).unwrap();
-    let core = OsdCore::load(config, (Utime::ZERO, Duration::ZERO), Box::new(|| 7), &mut store)?;
-    Ok((core, store))
+    store
+}
+
+fn load(config: OsdConfig, store: &mut MemStore) -> Result<OsdCore, LoadError> {
+    OsdCore::load(config, (Utime::ZERO, Duration::ZERO), Box::new(|| 7), store)
 }
 
 /// osd.0 exists, and is down.
@@ -78,6 +82,10 @@ struct Osd {
 impl Osd {
     /// It has this map, and has not heard yet that it is the newest.
     fn with_map(map: &OsdMap) -> Osd {
+        Osd::with_store(new_store(), map)
+    }
+
+    fn with_store(mut store: MemStore, map: &OsdMap) -> Osd {
         let own = addrs(OWN_PORT, 1);
         let config = OsdConfig {
             addrs: OsdAddrs {
@@ -89,7 +97,8 @@ impl Osd {
             crush_location: [("host".to_owned(), "a".to_owned())].into(),
             ..OsdConfig::new(OsdId(0))
         };
-        let (core, store) = load(config).unwrap();
+        store.committed.clear();
+        let core = load(config, &mut store).unwrap();
 
         let mut osd = Osd { core, store, secs: 0, effects: Vec::new() };
         osd.event(OsdEvent::MonOpened);
@@ -98,7 +107,11 @@ impl Osd {
     }
 
     fn started_on(map: &OsdMap) -> Osd {
-        let mut osd = Osd::with_map(map);
+        Osd::restarted(new_store(), map)
+    }
+
+    fn restarted(store: MemStore, map: &OsdMap) -> Osd {
+        let mut osd = Osd::with_store(store, map);
         osd.hear(&MMonGetVersionReply { handle: 1, version: map.epoch.0.into(), oldest_version: 1 });
         osd
     }
@@ -156,10 +169,10 @@ impl Osd {
 
 #[test]
 fn the_store_of_another_osd_or_cluster_is_refused() {
-    let config = |osd, fsid| OsdConfig { fsid, ..OsdConfig::new(OsdId(osd)) };
-    assert!(load(config(0, FSID)).is_ok());
-    assert!(matches!(load(config(1, FSID)), Err(LoadError::OtherOsd { .. })));
-    assert!(matches!(load(config(0, Fsid([9; 16]))), Err(LoadError::OtherCluster { .. })));
+    let load_as = |osd, fsid| load(OsdConfig { fsid, ..OsdConfig::new(OsdId(osd)) }, &mut new_store());
+    assert!(load_as(0, FSID).is_ok());
+    assert!(matches!(load_as(1, FSID), Err(LoadError::OtherOsd { .. })));
+    assert!(matches!(load_as(0, Fsid([9; 16])), Err(LoadError::OtherCluster { .. })));
 }
 
 #[test]
@@ -194,6 +207,28 @@ fn maps_of_another_history_stop_the_osd() {
 }
 
 #[test]
+fn a_jump_over_trimmed_maps_stops_the_osd_if_they_have_never_known_its_pool() {
+    let with_pool = |created| {
+        let pool = PgPool { create_time: Utime::from_secs(created), ..PgPool::default() };
+        OsdMap { pool_max: 1, pools: Arc::new([(PoolId(1), Arc::new(pool))].into()), ..first_map() }
+    };
+    let deleted = OsdMap { pool_max: 1, ..first_map() };
+
+    for (later, is_ours) in
+        [(with_pool(1), true), (deleted, true), (with_pool(2), false), (first_map(), false)]
+    {
+        let mut osd = Osd::with_map(&with_pool(1));
+        osd.hear(&MOsdMap { oldest: Epoch(900), ..full(&OsdMap { epoch: Epoch(900), ..later }) });
+        for _ in 0..10 {
+            osd.pass_second();
+        }
+
+        assert_eq!(osd.core.map().epoch == Epoch(900), is_ours);
+        assert_eq!(osd.failure().contains("different histories"), !is_ours);
+    }
+}
+
+#[test]
 fn a_map_that_was_only_computed_differently_is_fetched_whole() {
     let monitors = first_map();
     let mut osd = Osd::with_map(&OsdMap { pool_max: 7, ..first_map() });
@@ -212,8 +247,9 @@ fn a_map_that_was_only_computed_differently_is_fetched_whole() {
 }
 
 #[test]
-fn a_copy_of_a_running_osd_ends_without_a_boot() {
-    let mut osd = Osd::started_on(&with_other_process(&first_map(), OTHER_PORT));
+fn a_copy_of_a_running_osd_ends_and_boots_only_once_the_original_is_declared_lost() {
+    let mut map = with_other_process(&first_map(), OTHER_PORT);
+    let mut osd = Osd::started_on(&map);
     let reply = MOsdPing { op: ping_op::PING_REPLY, ..osd.sent::<MOsdPing>().remove(0) };
     let msg = Message { src: EntityName::osd(OsdId(0)), ..Message::new(&reply, FEATURES) };
     osd.event(OsdEvent::Message { session: SessionId(1), net: Net::HbBack, msg });
@@ -226,6 +262,15 @@ fn a_copy_of_a_running_osd_ends_without_a_boot() {
         "{:?}",
         osd.effects
     );
+
+    map.epoch = map.epoch.next();
+    Arc::make_mut(&mut map.osd_state)[0] = state::EXISTS;
+    let osd = Osd::restarted(osd.store, &map);
+    assert!(osd.failure().contains("is a copy") && !osd.has_touched_the_cluster(), "{:?}", osd.effects);
+
+    Arc::make_mut(&mut map.osd_info)[0].lost_at = map.epoch;
+    map.epoch = map.epoch.next();
+    assert_eq!(Osd::restarted(osd.store, &map).seconds_to_boot(), 0);
 }
 
 #[test]

@@ -6,4 +6,5 @@ mod fast_reads;
 mod history;
 mod identity;
 mod pg_create;
+mod restarts;
 mod stall;

@@ -40,8 +40,8 @@ pub struct Args {
     /// Find objects in this namespace only
     #[arg(long)]
     pub(super) namespace: Option<String>,
-    /// Remove a PG without an export, or a head that has clones; overwrite an export or an OSDMap; cut a
-    /// journal; give up other copies
+    /// Remove a PG without an export, a head that has clones, or an object without recovering it; overwrite
+    /// an export or an OSDMap; cut a journal; give up other copies
     #[arg(long)]
     pub(super) force: bool,
     /// Export what can be read; the other objects are unfound after an import
@@ -72,6 +72,8 @@ pub(super) enum Op {
     List,
     /// List the PGs
     ListPgs,
+    /// List the former copies of PGs that have begun anew, each with its --pgid and the time of its removal
+    ListKept,
     /// Show what a PG knows of itself
     Info,
     /// Write a PG to --file
@@ -114,7 +116,7 @@ impl Args {
     /// The collection of `--pgid`, which the store must have.
     pub(super) fn collection(&self, store: &dyn ObjectStore) -> anyhow::Result<SpgId> {
         let pgid = self.pgid.context("this needs --pgid")?;
-        let stored = pg::stored_pgs(store);
+        let stored = [pg::stored_pgs(store), pg::kept::copies(store)].concat();
         let same_pg = stored.iter().find(|other| other.pg == pgid.pg);
         let hint = same_pg.map(|other| format!("; this OSD has {other}")).unwrap_or_default();
         ensure!(stored.contains(&pgid), "PG '{pgid}' not found{hint}");
@@ -140,7 +142,7 @@ impl Args {
 
 pub(super) fn parse_pgid(text: &str) -> Option<SpgId> {
     let Some((pg, shard)) = text.split_once('s') else { return text.parse().ok().map(SpgId::replicated) };
-    Some(SpgId { pg: pg.parse().ok()?, shard: ShardId(shard.parse().ok().filter(|shard| *shard >= 0)?) })
+    Some(SpgId { pg: pg.parse().ok()?, shard: ShardId(shard.parse().ok()?) })
 }
 
 /// The PGs of which the store has a copy.

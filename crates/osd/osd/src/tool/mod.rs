@@ -12,6 +12,7 @@ pub use args::Args;
 use anyhow::{Context, bail, ensure};
 use args::{Op, copies, remove_pg};
 use osd_core::mapstore::MapStore;
+use pg::kept::{self, KeptCopy};
 use pg::offline::StoredPg;
 use runtime::say;
 use std::collections::BTreeSet;
@@ -33,6 +34,7 @@ pub fn main(args: Args) -> anyhow::Result<()> {
     match op {
         Op::List => objects::list(&args),
         Op::ListPgs => list_pgs(&args),
+        Op::ListKept => list_kept(&args),
         Op::Info => info(&args),
         Op::Export => transfer::export(&args),
         Op::ExportRemove => transfer::export_remove(&args),
@@ -50,6 +52,16 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 fn list_pgs(args: &Args) -> anyhow::Result<()> {
     let osd = args.open_to_read()?;
     Ok(copies(osd.store()).iter().try_for_each(|pgid| say::line(&pgid.to_string()))?)
+}
+
+fn list_kept(args: &Args) -> anyhow::Result<()> {
+    let osd = args.open_to_read()?;
+    for name in kept::copies(osd.store()) {
+        if let Some(copy) = KeptCopy::load(osd.store(), name)? {
+            say::line(&format!("{name} until {}", copy.until))?;
+        }
+    }
+    Ok(())
 }
 
 fn info(args: &Args) -> anyhow::Result<()> {
@@ -76,7 +88,7 @@ fn mark_complete(args: &Args) -> anyhow::Result<()> {
         let others: Vec<String> = holders.iter().map(|id| format!("osd.{id}")).collect();
         ensure!(
             others.is_empty(),
-            "{} may have objects of pg {} that this replica lacks, and the cluster would delete them. \
+            "{} may have objects of pg {} that this replica lacks, and the PG would go on without them. \
              Export those replicas, and then use --force",
             others.join(", "),
             pg.info.pgid

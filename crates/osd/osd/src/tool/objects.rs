@@ -1,4 +1,4 @@
-//! Listing objects, and commands on one object. A change is made to this copy alone, behind the PG's back.
+//! Listing objects, and commands on one object. A change is made to this copy alone.
 
 use super::args::{Args, copies, parse_pgid};
 use super::transfer::{create_output, finish_output, open_input};
@@ -7,7 +7,8 @@ use bytes::Bytes;
 use clap::ValueEnum;
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_core::unfound::{object_from_json, object_json};
-use pg::offline::{Objects, remove_object};
+use pg::kept;
+use pg::offline::{Objects, StoredPg, remove_object};
 use runtime::say;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
@@ -23,7 +24,7 @@ pub(super) enum Command {
     GetBytes,
     /// Replace its data by FILE; its attributes stay
     SetBytes,
-    /// Remove it
+    /// Remove it from this copy, which then recovers it from the others
     Remove,
     /// Remove it with its clones
     Removeall,
@@ -72,7 +73,8 @@ fn find(args: &Args, store: &dyn ObjectStore, text: &str) -> anyhow::Result<(Spg
 
     if let Some((pgid, wanted)) = described {
         ensure!(args.pgid.is_none_or(|given| given == pgid), "the object is in pg {pgid}, not in --pgid");
-        ensure!(copies(store).contains(&pgid), "PG '{pgid}' not found");
+        let is_stored = copies(store).contains(&pgid) || kept::copies(store).contains(&pgid);
+        ensure!(is_stored, "PG '{pgid}' not found");
         let first = HObject { pool: wanted.pool, hash: wanted.hash, ..HObject::MIN };
         for oid in Objects::starting_at(store, pgid, first) {
             let oid = oid?;
@@ -154,7 +156,7 @@ fn remove(
     with_clones: bool,
 ) -> anyhow::Result<Transaction> {
     ensure!(args.object_file.is_none(), "a removal takes no file");
-    let mut txn = Transaction::new();
+    let mut removed = vec![oid.clone()];
     if oid.is_head() {
         for clone in Objects::starting_at(store, pgid, oid.at(SnapId(0))) {
             let clone = clone?;
@@ -163,11 +165,23 @@ fn remove(
             }
             ensure!(with_clones || args.force, "Clones are present, use removeall to delete everything");
             if with_clones {
-                remove_object(store, pgid, &clone, &mut txn);
+                removed.push(clone);
             }
         }
     }
 
-    remove_object(store, pgid, oid, &mut txn);
+    let mut txn = Transaction::new();
+    for oid in &removed {
+        remove_object(store, pgid, oid, &mut txn);
+    }
+
+    // Without a record, this copy would tell clients that the object does not exist.
+    if !args.force {
+        let pg = StoredPg::load(store, pgid)?;
+        for oid in &removed {
+            pg.mark_missing(store, oid, &mut txn);
+        }
+    }
+
     Ok(txn)
 }

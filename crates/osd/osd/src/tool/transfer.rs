@@ -7,6 +7,7 @@ use command::print::byte_u;
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_core::Superblock;
 use osd_core::import::{check_import, pg_num_at};
+use pg::kept::KeptCopy;
 use pg::offline::{ExportError, ExportEvent, ExportReader, Import, Record, is_partial_import};
 use runtime::output::OutputFile;
 use runtime::say;
@@ -120,7 +121,10 @@ fn write_export(
 ) -> anyhow::Result<()> {
     let pg = args.stored_pg(store)?;
     let pgid = pg.info.pgid;
-    let pg_num = pg_num_at(store, pg.epoch.max(sb.oldest_map), pgid.pg.pool)?;
+    let pg_num = match KeptCopy::load(store, pg.stored_as)? {
+        Some(kept) => kept.pg_num,
+        None => pg_num_at(store, pg.epoch.max(sb.oldest_map), pgid.pg.pool)?,
+    };
     let header = pg.header(store, sb.cluster_fsid, sb.whoami, pg_num);
 
     // The standard output may be the export.

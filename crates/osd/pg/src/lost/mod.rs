@@ -330,7 +330,7 @@ impl Pg {
     }
 
     /// Once a PG has served after `force-create-pg` or `mark-complete`, copies from before are of no use,
-    /// whatever their logs say. They are backfilled.
+    /// whatever their logs say. They are [set aside](crate::kept), and backfilled.
     pub(crate) fn disown_old_copies(&mut self, ctx: &mut PgCtx<'_>) {
         let created = self.info.history.epoch_created;
         let has_served =
@@ -339,10 +339,7 @@ impl Pg {
             return;
         }
 
-        let is_old = |info: &PgInfo| {
-            let newest = info.last_update.epoch.max(info.last_epoch_started);
-            !info.is_empty() && newest < created && !info.last_backfill.is_min()
-        };
+        let is_old = |info: &PgInfo| info.predates(created) && !info.last_backfill.is_min();
         for info in self.primary.peer_info.values_mut().filter(|info| is_old(info)) {
             info.last_backfill = HObject::MIN;
         }

@@ -3,15 +3,15 @@
 use super::format::{ExportWriter, Header, ObjectStart, Record};
 use super::{Objects, StoredPg};
 use crate::erasure::undo;
-use crate::missing::MissingItem;
+use crate::lost::family::attr;
 use crate::persist::objects_in_pool;
 use objstore::{CollId, ObjectStore, StoreError};
-use osd_ops::info::{OI_ATTR, SS_ATTR};
+use osd_ops::SnapSet;
+use osd_ops::info::SS_ATTR;
 use osd_ops::snap::SnapMapper;
-use osd_ops::{ObjectInfo, SnapSet};
 use std::io::{self, Write};
 use thiserror::Error;
-use types::{EVersion, HObject, SnapId};
+use types::{HObject, SnapId};
 
 /// Bytes of data or omap in one record, but for a single larger pair.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -55,15 +55,15 @@ pub fn export(
     report: &mut dyn FnMut(ExportEvent<'_>),
 ) -> Result<(), ExportError> {
     let mut writer = ExportWriter::new(out, header)?;
-    let coll = CollId::Pg(pg.info.pgid);
+    let coll = CollId::Pg(pg.stored_as);
     let mut missing = pg.missing.clone();
 
     // Without them, a shard that is ahead of the others could give nothing of its last changes' objects.
-    for oid in objects_in_pool(store, pg.info.pgid, undo::POOL).map_err(ExportError::List)? {
+    for oid in objects_in_pool(store, pg.stored_as, undo::POOL).map_err(ExportError::List)? {
         export_object(store, coll, &oid, &mut writer, &mut false)?;
     }
 
-    for oid in Objects::new(store, pg.info.pgid) {
+    for oid in Objects::new(store, pg.stored_as) {
         let oid = oid.map_err(ExportError::List)?;
         let mut started = false;
         match export_object(store, coll, &oid, &mut writer, &mut started) {
@@ -74,14 +74,8 @@ pub fn export(
                     writer.write(&Record::Abandon)?;
                 }
 
-                let stored = attr::<ObjectInfo>(store, coll, &oid, OI_ATTR).map(|info| info.version);
-                let need = missing.get(&oid).map(|item| item.need).or(stored).or(pg.log.newest_of(&oid));
-
-                // No copy has the oldest version, so an object whose version is not known stays unfound.
-                missing.set(
-                    oid,
-                    MissingItem { need: need.unwrap_or(EVersion::new(0, 1)), have: EVersion::ZERO },
-                );
+                let item = pg.missing_item(store, &oid);
+                missing.set(oid, item);
             }
             Err(e) => return Err(e),
         }
@@ -154,8 +148,4 @@ fn snaps_of(store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Vec<SnapId>
     }
     let by_head = || attr::<SnapSet>(store, coll, &oid.head(), SS_ATTR)?.clone_snaps.remove(&oid.snap);
     SnapMapper::new(coll).snaps_of(store, oid).ok().flatten().or_else(by_head).unwrap_or_default()
-}
-
-fn attr<T: denc::Decode>(store: &dyn ObjectStore, coll: CollId, oid: &HObject, name: &[u8]) -> Option<T> {
-    denc::from_bytes(&store.getattr(coll, oid, name).ok()??).ok()
 }

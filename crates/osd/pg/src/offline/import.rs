@@ -108,6 +108,7 @@ impl Import {
         let Header { epoch, info, past, up, acting, up_primary, acting_primary, .. } = self.header.clone();
         let pgid = info.pgid;
         let mut pg = StoredPg {
+            stored_as: pgid,
             epoch,
             log: PgLog::from_parts(
                 info.log_tail,

@@ -15,18 +15,24 @@ pub use objects::Objects;
 
 use crate::info::{PastInterval, PgInfo};
 use crate::log::PgLog;
+use crate::lost::family::attr;
 use crate::map::Placement;
-use crate::missing::Missing;
-use crate::persist::{self, MetaDelta, PgError};
+use crate::merge::is_backfilled;
+use crate::missing::{Missing, MissingItem};
+use crate::persist::{self, Loaded, MetaDelta, PgError, StoredInfo};
 use levels::{Level, StorageLevel};
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
+use osd_ops::ObjectInfo;
+use osd_ops::info::OI_ATTR;
 use osd_ops::snap::SnapMapper;
 use serde_json::Value;
-use types::{Epoch, Fsid, HObject, OsdId, ShardId, SnapId, SpgId};
+use types::{EVersion, Epoch, Fsid, HObject, OsdId, ShardId, SnapId, SpgId};
 
 /// The metadata of a stored PG.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredPg {
+    /// The name of its collection. That is the PG's, unless the copy is [kept](crate::kept).
+    pub stored_as: SpgId,
     /// The map epoch that it had taken in.
     pub epoch: Epoch,
     pub info: PgInfo,
@@ -48,9 +54,9 @@ impl StoredPg {
         }
 
         let placement = stored.placement();
-        let epoch = stored.epoch;
-        let info = stored.info;
-        Ok(StoredPg { epoch, info, placement, past: rest.past, log: rest.log, missing: rest.missing })
+        let StoredInfo { epoch, info, .. } = stored;
+        let Loaded { past, log, missing } = rest;
+        Ok(StoredPg { stored_as: pgid, epoch, info, placement, past, log, missing })
     }
 
     /// The info, with the keys of `ceph pg query`.
@@ -77,11 +83,12 @@ impl StoredPg {
         // A shard cannot begin anew, since it serves only together with the others.
         if self.info.is_incomplete() && self.info.pgid.shard == ShardId::NO_SHARD {
             self.info.history.epoch_created = epoch;
-            families::reconcile(store, self.info.pgid, &self.missing, &mut txn);
+            families::reconcile(store, self.stored_as, &self.missing, &mut txn);
         }
 
         self.info.counters.invalid |= store.level() >= StorageLevel::V2;
         self.info.last_backfill = HObject::MAX;
+        self.info.is_outdated = false;
         self.info.last_epoch_started = epoch;
         self.info.history.last_epoch_started = epoch;
         self.past.clear();
@@ -100,10 +107,32 @@ impl StoredPg {
         txn
     }
 
+    /// Adds to `txn` that this copy lacks a stored object, so that the PG recovers it.
+    pub fn mark_missing(&self, store: &dyn ObjectStore, oid: &HObject, txn: &mut Transaction) {
+        // Backfill will bring it.
+        if !is_backfilled(oid, &self.info.last_backfill) {
+            return;
+        }
+
+        let mut meta = MetaDelta::default();
+        meta.missing_set(oid, &self.missing_item(store, oid));
+        meta.into_txn(self.stored_as, txn);
+    }
+
+    /// The record of a stored object once its bytes are given up.
+    fn missing_item(&self, store: &dyn ObjectStore, oid: &HObject) -> MissingItem {
+        let stored = attr::<ObjectInfo>(store, CollId::Pg(self.stored_as), oid, OI_ATTR);
+        let newest = stored.map(|info| info.version).max(self.log.newest_of(oid));
+        let need = self.missing.get(oid).map(|item| item.need).or(newest);
+
+        // No copy has the oldest version, so an object whose version is not known stays unfound.
+        MissingItem { need: need.unwrap_or(EVersion::new(0, 1)), have: EVersion::ZERO }
+    }
+
     fn save(&self, mut meta: MetaDelta, txn: &mut Transaction) {
         meta.past(&self.past);
         meta.info(self.epoch, &self.info, &self.placement);
-        meta.into_txn(self.info.pgid, txn);
+        meta.into_txn(self.stored_as, txn);
     }
 }
 

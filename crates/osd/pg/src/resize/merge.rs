@@ -116,6 +116,7 @@ impl Pg {
 
         let mut info = PgInfo::new(pgid);
         info.history = merged_history(&parts, map.epoch(), agreed.then_some(last_merge));
+        info.is_outdated = parts.iter().any(|p| p.info.is_outdated);
         let mut pg = Pg::assemble(init, map.clone(), map.placement(pgid.pg), info);
         pg.past = parts.iter().flat_map(|p| p.past.iter().cloned()).collect();
         pg.past.sort_by(|a, b| (a.last, a.first, &a.acting).cmp(&(b.last, b.first, &b.acting)));

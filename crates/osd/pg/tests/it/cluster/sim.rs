@@ -904,7 +904,7 @@ impl Sim {
 type Contents = (Bytes, Vec<(Bytes, Bytes)>, Vec<(Bytes, Bytes)>);
 
 fn contents(s: &CrashStore) -> BTreeMap<HObject, Contents> {
-    let coll = s.collections()[0];
+    let coll = CollId::Pg(stored_pgs(s)[0]);
     let mut out = BTreeMap::new();
     for o in s.list(coll, &HObject::MIN, 100_000).unwrap() {
         if o.pool != PoolId(1) || o.name.is_empty() {

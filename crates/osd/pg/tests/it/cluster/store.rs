@@ -158,7 +158,7 @@ impl ObjectStore for CrashStore {
     }
 
     fn level(&self) -> StorageLevel {
-        if self.old_format { StorageLevel::V1 } else { StorageLevel::V5 }
+        if self.old_format { StorageLevel::V1 } else { StorageLevel::V6 }
     }
 
     fn collections(&self) -> Vec<CollId> {

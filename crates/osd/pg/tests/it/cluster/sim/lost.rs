@@ -179,6 +179,7 @@ fn created_anew(seed: u64, planted: Option<Planted>) {
     let mut sim = Sim::pair(seed, if seed.is_multiple_of(2) { 8 } else { 500 }, planted);
     sim.put("old", "gone");
     sim.write_many(20);
+    let former = contents(&sim.nodes[0].store);
     sim.kill(0);
     sim.kill(1);
     sim.come_to_rest();
@@ -192,10 +193,28 @@ fn created_anew(seed: u64, planted: Option<Planted>) {
     assert_eq!(sim.read("old"), Err(ENOENT));
     sim.check_many(written);
     assert_eq!(contents(&sim.nodes[0].store).len(), written);
+
+    // osd.0 has been backfilled. So has osd.1, or it has been removed as a stray.
+    for n in [0, 1] {
+        assert_eq!(kept_contents(&sim.nodes[n].store), former);
+    }
+}
+
+/// The objects that an export of the store's one kept copy brings.
+fn kept_contents(store: &CrashStore) -> BTreeMap<HObject, Contents> {
+    let [name] = kept::copies(store)[..] else { panic!("not one kept copy") };
+    let pg = StoredPg::load(store, name).unwrap();
+    let header = pg.header(store, Default::default(), OsdId(0), 1);
+    let mut file = Vec::new();
+    export(store, &pg, &header, false, &mut file, &mut |_| {}).unwrap();
+
+    let mut twin = CrashStore::default();
+    import(&mut twin, &file);
+    contents(&twin)
 }
 
 #[test]
-fn an_old_copy_that_returns_does_not_harm_a_pg_that_was_created_anew() {
+fn an_old_copy_that_returns_is_kept_and_does_not_harm_a_pg_that_was_created_anew() {
     (0..SEEDS).for_each(|seed| created_anew(seed, None));
 }
 
@@ -365,7 +384,8 @@ fn a_further_partial_copy_becomes_like_the_one_that_is_marked_complete() {
     sim.declare_lost(0);
     sim.declare_lost(1);
     sim.come_to_rest();
-    assert!(contents(&sim.nodes[3].store).len() > saved.len());
+    let further = contents(&sim.nodes[3].store);
+    assert!(further.len() > saved.len());
 
     let epoch = sim.nodes[3].epoch;
     let store = &mut sim.nodes[2].store;
@@ -377,6 +397,58 @@ fn a_further_partial_copy_becomes_like_the_one_that_is_marked_complete() {
     sim.come_to_rest();
     assert!(sim.is_clean(), "{}", sim.dump());
     assert!(contents(&sim.nodes[3].store) == saved, "the copies differ");
+    assert_eq!(kept_contents(&sim.nodes[3].store), further);
+}
+
+#[test]
+fn an_object_that_vanishes_from_the_primary_is_recovered_while_the_log_has_it() {
+    for seed in 0..4 {
+        let mut sim = Sim::pair(seed, 500, None);
+        ["read", "appended", "deleted"].into_iter().for_each(|name| sim.put(name, "text"));
+        sim.request(Sim::object("deleted"), OsdOp::new(OpCode::DELETE), op_flags::WRITE);
+        sim.reply().unwrap();
+        sim.come_to_rest();
+
+        let store = &mut sim.nodes[0].store;
+        let mut txn = Transaction::new();
+        for name in ["read", "appended"] {
+            pg::offline::remove_object(store, PGID, &Sim::object(name), &mut txn);
+        }
+        store.queue(txn, objstore::CommitToken(0)).unwrap();
+        store.commit_one();
+
+        assert_eq!(sim.read("read"), Ok("text".into()));
+        assert_eq!(sim.read("deleted"), Err(ENOENT));
+        sim.request(Sim::object("appended"), OsdOp::write(4, "s".into()), op_flags::WRITE);
+        sim.reply().unwrap();
+        assert_eq!(sim.read("appended"), Ok("texts".into()));
+        sim.reunite();
+    }
+}
+
+#[test]
+fn an_object_that_is_removed_from_a_stopped_osd_is_recovered() {
+    for osd in [0, 1] {
+        let mut sim = Sim::pair(1, 8, None);
+        sim.place_on(&[0, 1]);
+        sim.put("victim", "text");
+        sim.write_many(60);
+        sim.come_to_rest();
+        sim.kill(osd);
+
+        let store = &mut sim.nodes[osd].store;
+        let victim = Sim::object("victim");
+        let stored = StoredPg::load(store, PGID).unwrap();
+        assert_eq!(stored.log.newest_of(&victim), None);
+        let mut txn = Transaction::new();
+        pg::offline::remove_object(store, PGID, &victim, &mut txn);
+        stored.mark_missing(store, &victim, &mut txn);
+        store.queue(txn, objstore::CommitToken(0)).unwrap();
+        store.commit_one();
+
+        sim.reunite();
+        assert_eq!(sim.read("victim"), Ok("text".into()));
+    }
 }
 
 #[test]

@@ -81,6 +81,57 @@ fn a_new_disk_does_not_speak_for_the_old_one() {
 }
 
 #[test]
+fn an_old_copy_of_a_disk_does_not_speak_for_the_later_one() {
+    for seed in 0..SEEDS {
+        let mut sim = clean_cluster(seed, Opts::default());
+        sim.place_on(&[0, 1, 2]);
+        sim.put("o", "old");
+        sim.come_to_rest();
+
+        let restored = 1 + seed as usize % 2;
+        let old_disk = sim.nodes[restored].store.snapshot();
+        let copied_in = sim.newest();
+        sim.kill(0);
+        sim.come_to_rest();
+        sim.put("o", "new");
+        sim.come_to_rest();
+        assert!(sim.pending.osds[restored].up_thru > copied_in, "the map must give the old copy away");
+
+        sim.kill(1);
+        sim.kill(2);
+        sim.come_to_rest();
+        sim.nodes[restored].store = old_disk;
+        sim.restart(restored);
+        sim.event(restored, PgEvent::StoreOutdated);
+        sim.restart(0);
+        sim.come_to_rest();
+        assert_eq!(sim.primary().state(), PgState::Down);
+
+        // The mark outlasts a restart.
+        sim.kill(restored);
+        sim.restart(restored);
+        sim.come_to_rest();
+        assert_eq!(sim.primary().state(), PgState::Down);
+
+        if seed < SEEDS / 2 {
+            sim.reunite();
+            assert_eq!(sim.read("o").unwrap(), "new");
+        } else {
+            sim.declare_lost(3 - restored);
+            assert_eq!(sim.primary().status().blocked_by, [OsdId(restored as i32)]);
+
+            sim.kill(restored);
+            sim.declare_lost(restored);
+            sim.restart(restored);
+            sim.come_to_rest();
+            assert_eq!(sim.read("o").unwrap(), "old");
+            assert!(sim.cluster_log.iter().any(|line| line.contains("may be gone")));
+        }
+        assert!(!sim.nodes[restored].pg.as_ref().unwrap().info().is_outdated);
+    }
+}
+
+#[test]
 fn whole_copies_serve_after_the_last_one_has_died_below_min_size() {
     for seed in 0..SEEDS {
         let mut sim = cluster_without_backfill(seed);
