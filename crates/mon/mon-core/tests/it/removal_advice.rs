@@ -1,4 +1,4 @@
-//! `osd ok-to-stop` and `osd safe-to-destroy` agree only where the reports prove it.
+//! `osd ok-to-stop`, `osd safe-to-destroy` and `osd rm` agree only where the reports prove it.
 
 use crate::pg_model::Model;
 use messages::MPgStats;
@@ -94,4 +94,20 @@ fn an_osd_that_has_just_been_given_a_pg_is_kept() {
     let (mut m, acting, other) = cluster();
     m.run(json!({"prefix": "osd out", "ids": [acting[2].to_string()]}));
     assert!(!agrees(&mut m, "osd safe-to-destroy", other));
+}
+
+#[test]
+fn an_osd_is_removed_beside_an_inactive_pg_only_once_it_is_declared_lost() {
+    let (mut m, acting, other) = cluster();
+    let remove =
+        |m: &mut Model, osd: OsdId| m.try_run(json!({"prefix": "osd rm", "ids": [osd.to_string()]})).0;
+    m.stop(other.0 as usize);
+    assert_eq!(remove(&mut m, other), 0);
+
+    m.stop(acting[2].0 as usize);
+    report(&mut m, pg_state::DOWN, &[]);
+    assert_eq!(remove(&mut m, acting[2]), -16);
+
+    m.run(json!({"prefix": "osd lost", "id": acting[2].0, "yes_i_really_mean_it": true}));
+    assert_eq!(remove(&mut m, acting[2]), 0);
 }

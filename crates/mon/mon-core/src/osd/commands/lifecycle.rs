@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::osdmap::{AFFINITY_MAX, OsdMap, state};
+use types::pgstat::pg_state;
 use types::{Errno, Fsid, OsdId};
 
 pub(crate) const COMMANDS: &[(&str, Run)] = &[
@@ -25,7 +26,7 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd in", Osd(out_in)),
     ("osd down", Osd(down)),
     ("osd stop", Across(stop)),
-    ("osd rm", Osd(rm)),
+    ("osd rm", Across(rm)),
     ("osd lost", Osd(lost)),
     // `osd destroy` and `osd purge` are the manager's, which checks first that no PG needs the OSD.
     ("osd destroy-actual", Across(destroy)),
@@ -351,7 +352,18 @@ fn remove(osd: &mut osd::Pending<'_>, o: OsdId) {
     osd.failures.forget(o);
 }
 
-fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
+/// True if the OSD has been up since its data was last given up.
+fn may_have_data(map: &OsdMap, o: OsdId) -> bool {
+    let is_destroyed = map.state_of(o) & state::DESTROYED != 0;
+    !is_destroyed && map.info(o).is_some_and(|info| info.up_from > info.lost_at)
+}
+
+/// Peering does not wait for a removed OSD. While a PG is inactive, that could give up its newest writes.
+fn rm(_: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
+    let osd = &mut d.osd;
+    let is_active = |state: &u64| state & (pg_state::ACTIVE | pg_state::STALE) == pg_state::ACTIVE;
+    let are_pgs_active = volatile.manager.pgmap.by_state().keys().all(is_active);
+
     let ids = parse_ids(osd, a)?;
     let mut removed = Vec::new();
     let mut text = String::new();
@@ -361,6 +373,11 @@ fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             text += &format!("osd.{o} does not exist. ");
         } else if osd.peek().is_up(o) {
             text += &format!("osd.{o} is still up; must be down before removal. ");
+            busy = true;
+        } else if !are_pgs_active && may_have_data(osd.peek(), o) {
+            text += &format!(
+                "osd.{o} may have the newest writes of PGs that are not active; `osd lost` gives them up. "
+            );
             busy = true;
         } else {
             remove(osd, o);
