@@ -295,6 +295,7 @@ def test_what_a_volume_loses_to_an_overwrite_waits_in_the_trash(site: SharedPool
     wait_for("whether the trash has any of its images", disk.is_trashed, False)
 
 
+@pytest.mark.long
 def test_the_trash_bounds_the_former_states(site: SharedPools) -> None:
     def revert_after(volume: str, disk: Disk, words: str) -> None:
         snapshot = site.volumes.copy("snapshot", volume)
