@@ -124,7 +124,14 @@ class User(Login):
         made = self.ok("POST", self.paths["volume"], {"volume": {"size": 1, "name": name}})["volume"]
         return self.until("volume", made["id"], "available")["id"]
 
-    def new_server(self, name: str, volumes: Sequence[str] = (), image_properties: Json | None = None, **fields: Any) -> str:
+    def new_server(
+        self,
+        name: str,
+        volumes: Sequence[str] = (),
+        image_properties: Json | None = None,
+        hints: Json | None = None,
+        **fields: Any,
+    ) -> str:
         network = self.ok("POST", "/network/v2.0/networks", {"network": {"name": name}})["network"]["id"]
         self.ok("POST", "/network/v2.0/subnets", {"subnet": {"network_id": network, "cidr": "10.9.0.0/24", "ip_version": 4}})
 
@@ -135,7 +142,8 @@ class User(Login):
         [flavor] = [flavor["id"] for flavor in self.ok("GET", "/compute/v2.1/flavors")["flavors"] if flavor["name"] == "least"]
         disks = [{"uuid": id, "source_type": "volume", "destination_type": "volume", "boot_index": -1} for id in volumes]
         new = {"name": name, "flavorRef": flavor, "imageRef": image, "networks": [{"uuid": network}]}
-        made = self.ok("POST", SERVERS, {"server": new | {"block_device_mapping_v2": disks} | fields})["server"]
+        body = {"server": new | {"block_device_mapping_v2": disks} | fields} | ({"os:scheduler_hints": hints} if hints else {})
+        made = self.ok("POST", SERVERS, body)["server"]
         return self.until("server", made["id"], "ACTIVE")["id"]
 
     def act(self, server: str, action: str, status: str) -> None:

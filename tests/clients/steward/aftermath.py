@@ -171,16 +171,16 @@ def a_disk_that_has_kept_its_undo_snapshot_is_saved():
     assert loligo("backup", "create", f"server:{server}").startswith("1 backup made")
 
 
-def a_restored_cloud_lists_no_snapshot_that_it_lacks():
+def a_restored_cloud_has_its_snapshots_and_a_lost_one_is_not_listed():
     volume = admin.new_volume("data")
     server = admin.new_server("web", [volume])
     taken = [json.loads(loligo("snapshot", "create", "web", name, "--dir", OWN, "--json")) for name in ("one", "two")]
     loligo("backup", "create", "cloud")
 
     with other_cluster("whole", "--restore-from", str(STORE), *KEY, "--fake-hypervisor") as (folder, said):
-        same(json.loads(loligo("snapshot", "list", "web", "--dir", folder, "--json")), [])
-        restored = User.administrator(Path(folder))
-        until("the volume's snapshots are gone", lambda: not restored.all("snapshot"))
+        listed = json.loads(loligo("snapshot", "list", "web", "--dir", folder, "--json"))
+        same(sorted(found["name"] for found in listed), ["one", "two"])
+        same(len(User.administrator(Path(folder)).all("snapshot")), len(admin.all("snapshot")))
         assert "records and pools agree" in said, said
 
     def lose(image, snapshot):
@@ -241,7 +241,7 @@ for case in [
     records_keep_the_last_users_of_s3_that_could_be_read,
     a_late_clean_up_spares_volumes_that_were_given_away_or_written_to,
     a_disk_that_has_kept_its_undo_snapshot_is_saved,
-    a_restored_cloud_lists_no_snapshot_that_it_lacks,
+    a_restored_cloud_has_its_snapshots_and_a_lost_one_is_not_listed,
     restore_all_names_what_has_not_come_back,
     deleting_a_restored_large_object_spares_the_original,
     a_new_server_keeps_its_port_security,

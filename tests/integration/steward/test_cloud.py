@@ -188,6 +188,66 @@ def test_a_dry_run_ends_as_the_restore_does_and_no_server_lacks_its_card(admin, 
     assert list(ann.find("server", "web")["addresses"]) == ["other"]
 
 
+def test_a_dry_run_foresees_what_the_schedulers_and_the_network_refuse(admin, ann, name):
+    def refused_alike(*patterns):
+        for flags in ["--dry-run"], []:
+            said = loligo_refuses(1, "incomplete", *as_new, *flags)
+            assert [pattern for pattern in patterns if f"{pattern} is NOT restored" not in said] == []
+
+    def set_zone(action):
+        admin.ok("POST", f"/compute/v2.1/os-aggregates/{aggregate}/action", {action: {"host": service["host"]}})
+
+    [service] = admin.ok("GET", "/compute/v2.1/os-services?binary=nova-compute")["services"]
+    zone = {"aggregate": {"name": name[:30], "availability_zone": "east"}}
+    aggregate = admin.ok("POST", "/compute/v2.1/os-aggregates", zone)["aggregate"]["id"]
+    set_zone("add_host")
+
+    groups = "/compute/v2.1/os-server-groups"
+    group = ann.ok("POST", groups, {"server_group": {"name": "pair", "policy": "affinity"}})["server_group"]["id"]
+    server = ann.new_server("placed", availability_zone="east", hints={"group": group})
+    [port] = ann.ok("GET", f"{NETWORK}/ports?device_id={server}")["ports"]
+    policy = admin.ok("POST", f"{NETWORK}/qos/policies", {"policy": {"name": "slow", "shared": True}})["policy"]["id"]
+    ann.ok("PUT", f"{NETWORK}/ports/{port['id']}", {"port": {"qos_policy_id": policy, "dns_name": "shop"}})
+
+    loligo("backup create", f"server:{server}")
+    as_new = ["backup restore", backups(server)[0]["id"], "--stopped", "--new", ann.write_openrc(Path("annrc"))]
+    ann.ok("DELETE", f"{SERVERS}/{server}")
+    ann.until("server", server, "gone")
+    loligo(*as_new, "--dry-run")
+
+    admin.ok("PUT", f"/compute/v2.1/os-services/{service['id']}", {"status": "disabled"})
+    loligo_refuses(1, "no host would take the server", *as_new, "--dry-run")
+    admin.ok("PUT", f"/compute/v2.1/os-services/{service['id']}", {"status": "enabled"})
+
+    set_zone("remove_host")
+    ann.ok("DELETE", f"{groups}/{group}")
+    admin.ok("DELETE", f"{NETWORK}/qos/policies/{policy}")
+    rival = {"network_id": port["network_id"], "dns_name": "shop", "fixed_ips": [{"ip_address": "10.9.0.200"}]}
+    ann.ok("POST", f"{NETWORK}/ports", {"port": rival})
+    of_port = [f"the {field} of port {port['id']}" for field in ("qos_policy_id", "dns_name")]
+    refused_alike("the pinned_availability_zone of the server", "the server_groups of the server", *of_port)
+
+
+def test_a_dry_run_refuses_a_volume_whose_type_is_encrypted_now(admin, ann, name):
+    def add_type():
+        return admin.ok("POST", types, {"volume_type": {"name": name}})["volume_type"]["id"]
+
+    types = f"/volume/v3/{admin.project}/types"
+    plain = add_type()
+    volume = ann.ok("POST", ann.paths["volume"], {"volume": {"size": 1, "volume_type": plain}})["volume"]["id"]
+    ann.until("volume", volume, "available")
+    loligo("backup create", f"volume:{volume}")
+    ann.ok("DELETE", f"{ann.paths['volume']}/{volume}")
+    ann.until("volume", volume, "gone")
+
+    admin.ok("DELETE", f"{types}/{plain}")
+    luks = {"provider": "luks", "control_location": "front-end", "cipher": "aes-xts-plain64", "key_size": 256}
+    admin.ok("POST", f"{types}/{add_type()}/encryption", {"encryption": luks})
+    as_new = ["backup restore", backups(volume)[0]["id"], "--new", ann.write_openrc(Path("annrc"))]
+    for flags in ["--dry-run"], []:
+        loligo_refuses(1, "encrypted", *as_new, *flags)
+
+
 def test_a_volume_comes_back_as_a_new_one_and_in_place(ann, data):
     take_snapshot(ann, data)
     loligo("backup create", f"volume:{data}")

@@ -1,4 +1,4 @@
-"""`up --restore-from` brings a whole cloud back with its templates, or says what it lacks."""
+"""`up --restore-from` brings a whole cloud back with its templates, snapshots and Cinder backups, or says what it lacks."""
 
 import json
 import time
@@ -6,8 +6,10 @@ import time
 import pytest
 
 from harness.backups import SERVERS, Store, User, assert_has, await_next_second, write
+from harness.built import LOLIGO
 from harness.cloud import IMAGES
 from harness.cluster import loligo, loligo_refuses
+from harness.process import attempt
 from harness.wait import wait_until
 
 SMALL = "--osds 1 --osd-size 8G"
@@ -24,6 +26,10 @@ def make_template(admin, server, name):
     image = admin.ok("POST", f"{SERVERS}/{server}/action", {"createImage": {"name": name}})["image_id"]
     admin.until("server", server, "ACTIVE")
     return admin.until("image", image, "active")["id"]
+
+
+def make(admin, kind, **fields):
+    return admin.until(kind, admin.ok("POST", admin.paths[kind], {kind: fields})[kind]["id"], "available")["id"]
 
 
 def give(giver, volume, taker):
@@ -56,6 +62,13 @@ class Site:
             write(self.root, byte)
             self.templates[byte] = make_template(admin, self.server, f"template {byte}")
         write(self.root, 3)
+
+        self.kept = admin.new_volume("kept")
+        write(f"volumes/volume-{self.kept}", 7)
+        self.snapshot = make(admin, "snapshot", volume_id=self.kept)
+        write(f"volumes/volume-{self.kept}", 8)
+        self.cinder_backup = make(admin, "backup", volume_id=self.kept)
+        write(f"volumes/volume-{self.kept}", 9)
 
         self.given = admin.new_volume("given")
         write(f"volumes/volume-{self.given}", 5)
@@ -94,9 +107,10 @@ def site(module_cluster):
 
 def test_templates_newer_backups_and_exports_come_back_whatever_the_administrator_is_called(site, own_cluster):
     new = own_cluster()
-    restore = json.loads(new.up("--json", *site.restore_flags()))["restore"]
-    assert restore["not_restored"] == []
-    assert any(f"volume:{site.late} has the newer backup" in note for note in restore["notes"])
+    ended = attempt(LOLIGO, "up", "--dir", new.dir, "--json", *site.restore_flags())
+    assert ended.returncode == 1
+    left_out = {entry["item"] for entry in json.loads(ended.stdout)["restore"]["not_restored"]}
+    assert left_out == {f"the newest state of volume:{volume}" for volume in (site.late, site.given)}
     assert_has(site.root, 4)
     # The records give it to its former owner, who must not read what the next one wrote.
     assert_has(f"volumes/volume-{site.given}", 5)
@@ -107,17 +121,25 @@ def test_templates_newer_backups_and_exports_come_back_whatever_the_administrato
         [root] = admin.images_of(boot(admin, f"from {byte}", imageRef=template))
         assert_has(root, byte)
 
+    for byte, source in (7, {"snapshot_id": site.snapshot}), (8, {"backup_id": site.cinder_backup}):
+        made = admin.ok("POST", admin.paths["volume"], {"volume": {"size": 1} | source}, {"openstack-api-version": "volume 3.47"})
+        assert_has("volumes/volume-" + admin.until("volume", made["volume"]["id"], "available")["id"], byte)
+
 
 @pytest.mark.long
 def test_a_named_backup_is_restored_as_of_its_time_and_what_it_lacks_fails_the_command(site, own_cluster):
-    site.store.backup("forget", site.store.newest(site.templates[2]))
+    site.store.backup("forget", site.store.newest(site.templates[2]), site.store.newest(site.cinder_backup))
     new = own_cluster()
     printed = loligo_refuses(1, "incomplete", "up --dir", new.dir, "--steward", "--backup", site.records, *site.restore_flags())
     assert f"image:{site.templates[2]} is NOT restored" in printed
     assert f"server:{site.server} has the newer backup" in printed
     assert_has(site.root, 3)
 
-    [line] = wait_until("the warning", lambda: new.health_checks().get("RESTORE_INCOMPLETE"))
-    assert site.templates[2] in line
-    loligo("backup check --mend")
-    assert User.administrator(new.dir).ok("GET", f"{IMAGES}/{site.templates[2]}")["status"] == "deactivated"
+    lines = wait_until("the warning", lambda: new.health_checks().get("RESTORE_INCOMPLETE"))
+    assert any(site.templates[2] in line for line in lines)
+
+    # Nothing is offered whose data is gone.
+    admin = User.administrator(new.dir)
+    assert admin.ok("GET", f"{IMAGES}/{site.templates[2]}")["status"] == "deactivated"
+    assert admin.find("backup", site.cinder_backup)["status"] == "error"
+    assert "agree" in loligo("backup check")

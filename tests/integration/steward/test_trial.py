@@ -72,6 +72,9 @@ def test_a_copy_is_paused_until_its_original_is_declared_gone_and_no_restore_cho
     [warning] = wait_until("the warning", lambda: copy.health_checks().get(PAUSED))
     assert original in warning
     loligo_refuses(1, "loligo steward resume", "schedule run nightly")
+    store.refuses("loligo steward resume", "create rbd:disks/one")
+    store.refuses("loligo steward resume", "forget --of-cluster", original)
+    store.refuses("is this cluster", "forget --of-cluster", copy.ceph("fsid").strip())
     assert json.loads(loligo("schedule list --json"))["runs"] == {}
     assert not mock.requests
 

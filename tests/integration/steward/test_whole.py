@@ -232,6 +232,9 @@ def test_a_folder_inside_a_subvolume_comes_back_as_a_new_folder(site, root):
     site.store.refuses("exists", "restore", backup, "--to", "fs:cephfs:/z/empty")
     site.store.refuses("--to fs:NAME:/PATH", "restore", backup, "--in-place")
 
+    # It is newer than the whole run, so a restore of everything would be incomplete without it.
+    site.store.backup("forget", backup)
+
 
 def test_a_bucket_comes_back_as_a_new_one(site):
     s3 = site.s3

@@ -1,6 +1,6 @@
 //! Calls of the network and load-balancing services.
 
-use crate::call::without_nulls;
+use crate::call::{escape, without_nulls};
 use crate::resource::path_of;
 use crate::{Api, Call};
 use cloud_api::balancer::{Balancer, Member, Pool, Stats};
@@ -172,6 +172,11 @@ impl Api {
     /// Makes a port with some fields of one that a backup has saved. They are passed on as they are.
     pub fn recreate_port(&self, saved_fields: Object) -> Call<'_, IdOf<Port>> {
         self.create(saved_fields.into())
+    }
+
+    /// Fails with 404 unless the session may use this QoS policy.
+    pub fn find_qos_policy(&self, id: &str) -> Call<'_, ()> {
+        self.prepare(Method::Get, &format!("/network/v2.0/qos/policies/{}", escape(id))).returning_nothing()
     }
 
     /// Gives a port one such field.

@@ -1,11 +1,11 @@
 //! loligo's own calls for operators and the steward.
 
-use crate::call::{Prepared, escape};
+use crate::call::{Prepared, escape, without_nulls};
 use crate::{Api, Call, Error, LocalFuture};
 use bytes::Bytes;
 use cloud_api::compute::operator::{
-    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, HostStatus, Inventory, OfferPciDevice,
-    PciDevices, Requester, Restore, SwapStagingImages, Usage,
+    Agent, BackupRights, BeginRestore, CaStep, CheckRestore, Drain, Frozen, Health, HostStatus, Inventory,
+    OfferPciDevice, PciDevices, Requester, Restore, RestoreCheck, SwapStagingImages, Usage,
 };
 use cloud_api::compute::servers::Server;
 use cloud_api::volume::volumes::Volume;
@@ -210,6 +210,29 @@ impl Api {
             body["requester"] = json!({"user_id": user_id, "project_id": project_id, "is_admin": is_admin});
         }
         returning_restore(self.prepare(Method::Post, RESTORES).body(body))
+    }
+
+    /// Asks whether the cloud would take a new server or volume. It changes nothing.
+    pub fn check_restore(&self, request: &CheckRestore) -> Call<'_, RestoreCheck> {
+        let CheckRestore { project_id, server, volume, tpm_state, uefi_variables } = request;
+        let server = server.as_ref().map(|server| {
+            without_nulls(json!({
+                "flavor_id": server.flavor_id, "user_id": server.user_id, "group_id": server.group_id,
+                "availability_zone": server.availability_zone, "network_ids": server.network_ids,
+            }))
+        });
+        let volume = volume.as_ref().map(|volume| {
+            without_nulls(json!({
+                "volume_type_id": volume.volume_type_id, "size_gib": volume.size_gib,
+                "availability_zone": volume.availability_zone, "sealed_key": volume.sealed_key,
+            }))
+        });
+
+        let body = without_nulls(json!({
+            "project_id": project_id, "server": server, "volume": volume,
+            "tpm_state": tpm_state, "uefi_variables": uefi_variables,
+        }));
+        self.prepare(Method::Post, "/compute/operator/restore-checks").body(body).returning::<RestoreCheck>()
     }
 
     /// How far a restore is.

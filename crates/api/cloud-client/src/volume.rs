@@ -99,6 +99,13 @@ impl Api {
         self.create(json!({"name": name, "volume_id": volume.as_str(), "force": true}))
     }
 
+    /// Sets a backup's status, and changes nothing else. It is for administrators.
+    pub fn reset_backup_status(&self, id: &IdOf<Backup>, status: &str) -> Call<'_, ()> {
+        self.prepare(Method::Post, &path_of(id, "/action"))
+            .body(json!({"os-reset_status": {"status": status}}))
+            .returning_nothing()
+    }
+
     /// Starts an action.
     pub fn act_on_volume(&self, id: &IdOf<Volume>, action: VolumeAction<'_>) -> Call<'_, ()> {
         let body = match action {

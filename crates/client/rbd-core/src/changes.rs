@@ -13,11 +13,12 @@ use crate::names;
 use crate::object_map::INVALID;
 use crate::state::Image;
 use crate::sync::{AT_ONCE, in_order};
-use rados_core::op::ObjectClone;
-use rados_core::{Host, Pool};
+use rados_core::op::{self, ObjectClone};
+use rados_core::{Host, Op, Pool};
+use std::collections::BTreeSet;
 use types::rbd::bitvector::BitVector;
 use types::rbd::feature;
-use types::{Errno, SnapId};
+use types::{Errno, SnapId, Utime};
 
 /// An interrupted rollback has passed over no more objects than it had in flight, by default ten.
 const WITNESSES: usize = 64;
@@ -144,6 +145,27 @@ impl<R: Host> Image<R> {
         };
         self.touched_among(0..objects, start, tell, compare).await?;
         Ok(verdict)
+    }
+
+    /// The version and the modification time of each object of a range, in the state that is read. Any write
+    /// changes them, and a snapshot keeps those that its objects had. A missing object has none.
+    pub async fn object_versions(
+        &self,
+        offset: u64,
+        length: u64,
+    ) -> Result<Vec<Option<(u64, Utime)>>, Errno> {
+        let data = self.0.data.borrow().at(self.snap());
+        let extents = self.header().layout.extents(offset, length);
+
+        let mut versions = Vec::new();
+        for object in BTreeSet::from_iter(extents.map(|extent| extent.object)) {
+            versions.push(match data.operate(self.object_name(object), Op::read().stat()).await {
+                Ok(answer) => Some((answer.user_version, op::stat(&answer.output(0))?.1)),
+                Err(Errno::ENOENT) => None,
+                Err(e) => return Err(e),
+            });
+        }
+        Ok(versions)
     }
 
     /// The seal that holds now. `None` also without a map, or if the OSD knows no seals.

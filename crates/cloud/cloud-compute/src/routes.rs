@@ -4,7 +4,7 @@ use crate::guests::{consoles, diagnostics, password, tpm, uefi};
 use crate::hosts::{agents, aggregates, desired, fence, hypervisors};
 use crate::input::refusal;
 use crate::migration::migration_api;
-use crate::operator::{self, level, measured, metrics, saved, steward, tls};
+use crate::operator::{self, level, measured, metrics, restore_checks, saved, steward, tls};
 use crate::resources::{flavors, groups, keys, quotas, usage};
 use crate::servers::{self, attach, cds, clones, create, events, history, lists, machine};
 use crate::snapshots::{restores, server_snapshots};
@@ -92,6 +92,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/operator/servers/{server_id}/machine", rule::OPERATOR_BACKUP, saved::show_machine),
     route!(Put, "/operator/servers/{server_id}/machine", rule::OPERATOR_RESTORE, saved::set_machine),
     route!(Get, "/operator/volumes/{volume_id}/settings", rule::OPERATOR_BACKUP, saved::show_volume),
+    route!(Post as Leader, "/operator/restore-checks", rule::OPERATOR_RESTORE, restore_checks::check),
     route!(Post, "/operator/restores", rule::OPERATOR_RESTORE, restores::begin),
     route!(Get, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, restores::show),
     route!(Delete, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, restores::cancel),

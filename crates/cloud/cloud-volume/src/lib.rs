@@ -105,7 +105,7 @@ pub use servers::{
 pub use swaps::begin_swap;
 pub use unchecked::{doubt_free_volumes, doubt_volume};
 pub use volume_types::begin;
-pub use volumes::VolumeSpec;
+pub use volumes::{VolumeSpec, check_planned};
 pub use writers::check_settled;
 
 use cloud_state::Service;

@@ -9,6 +9,7 @@ use crate::{
     encryption, find, move_status, moves, policy as rule, scheduler, sealed, snapshots, volume_types, work,
     writers,
 };
+use cloud_api::compute::operator::PlannedVolume;
 use cloud_api::volume::volumes::{self as api, NewVolume, VolumeResponse, VolumeUpdate};
 use cloud_api::{Accepted, Success};
 use cloud_image as image;
@@ -361,6 +362,27 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
     }
     state.volume.save(v.duplicate());
     Ok(v)
+}
+
+/// Fails if an empty volume with this key, or without any, would be refused or would find no backend.
+pub fn check_planned(
+    ctx: &Ctx<'_>,
+    state: &State,
+    project: &str,
+    planned: &PlannedVolume,
+) -> Result<(), Fault> {
+    let zone = planned.availability_zone.as_deref();
+    check_zone(zone, state.storage().backends.values().map(|backend| backend.zone()))?;
+    check_size(state, project, planned.size_gib)?;
+
+    let volume_type = volume_types::choose(ctx, state, Some(&planned.volume_type_id), None)?;
+    let key = planned.sealed_key.as_deref().map(|key| sealed::open_key(ctx, key)).transpose()?;
+    encryption::key_for(ctx, &state.volume, volume_type, Some(key))?;
+
+    let specs = &volume_type.specs;
+    let request =
+        scheduler::BackendRequest { specs, gib: planned.size_gib, near: None, zone, affinity: None };
+    scheduler::choose(ctx.local, &state.volume, &request).map(drop).map_err(Fault::conflict)
 }
 
 /// `POST /v3/{project_id}/volumes`.

@@ -89,6 +89,9 @@ pub struct Disk {
     /// The object map's seal before that snapshot. None if the next backup must not trust the maps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub map_seal: Option<u64>,
+    /// The snapshot was protected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_protected: bool,
     /// log2 of the objects' size.
     pub order: u8,
     /// `types::rbd::feature`.
@@ -116,8 +119,13 @@ impl Manifest {
     /// Of a backup with a disk that is [cut into parts](crate::parts). A later one is refused.
     pub const FORMAT_WITH_PARTS: u32 = 2;
 
-    /// True for the file of a disk, or of one of a template's snapshots.
+    /// True for the file of a disk, or of a snapshot of a disk or a template.
     pub fn is_disk(&self, name: &str) -> bool {
         self.disks.contains_key(name) || self.settings["snapshots"].get(name).is_some()
+    }
+
+    /// True for the file of a snapshot that is saved beside its disk.
+    pub fn is_disk_snapshot(&self, name: &str) -> bool {
+        !self.disks.is_empty() && self.settings["snapshots"].get(name).is_some()
     }
 }

@@ -25,6 +25,15 @@ pub(crate) struct Earlier<'a> {
     /// Of one that is cut.
     tree: Option<Id>,
     parts: Vec<Id>,
+    /// If set, only these chunks are unchanged. The others are saved as without an earlier backup.
+    only: Option<BTreeSet<usize>>,
+}
+
+impl Earlier<'_> {
+    /// For an earlier backup of which only these chunks still hold.
+    pub fn only(self, unchanged: BTreeSet<usize>) -> Self {
+        Earlier { only: Some(unchanged), ..self }
+    }
 }
 
 /// A state of a disk that is to be saved.
@@ -34,8 +43,11 @@ pub(crate) struct Source<'a> {
     pub size: u64,
     /// So many bytes of a clone may come from its parent.
     pub overlap: u64,
-    /// The chunks that may differ from the earlier backup's. Without one, those that have an object.
+    /// The chunks that may differ from the earlier backup's. Without one, or with [`Earlier::only`], those
+    /// that have an object.
     pub changed: BTreeSet<usize>,
+    /// It is saved beside its disk. A disk may have hundreds of snapshots, so each is cut into parts.
+    pub is_snapshot: bool,
     /// Takes an offset and a length.
     pub read: &'a dyn Fn(u64, u64) -> LocalBoxFuture<'a, anyhow::Result<Bytes>>,
 }
@@ -57,7 +69,10 @@ struct Saver<'a> {
 impl Saver<'_> {
     /// From there on the disk has zeros, but for its changed chunks.
     fn blank_from(&self) -> u64 {
-        self.earlier.size.max(self.source.overlap)
+        match self.earlier.only {
+            Some(_) => self.source.overlap,
+            None => self.earlier.size.max(self.source.overlap),
+        }
     }
 
     async fn zeros(&self, length: u64) -> anyhow::Result<Id> {
@@ -104,12 +119,19 @@ impl Saver<'_> {
         let mut ids = Vec::new();
         let mut to_read = Vec::new();
         for n in 0..bytes.div_ceil(CHUNK_BYTES) as usize {
-            let known = if self.source.changed.contains(&(first + n)) {
+            let inherited = || chunks::inherited(&earlier, earlier_bytes, bytes, n, is_stored);
+            let only = self.earlier.only.as_ref();
+
+            let known = if only.is_some_and(|unchanged| unchanged.contains(&(first + n))) {
+                inherited()
+            } else if self.source.changed.contains(&(first + n)) {
                 None
             } else if (first + n) as u64 * CHUNK_BYTES >= self.blank_from() {
                 Some(self.zeros(chunks::length(bytes, n)).await?)
+            } else if only.is_some() {
+                None
             } else {
-                chunks::inherited(&earlier, earlier_bytes, bytes, n, is_stored)
+                inherited()
             };
 
             if known.is_none() {
@@ -129,7 +151,10 @@ impl Saver<'_> {
     /// Gives its tree.
     async fn save_part(&self, part: usize) -> anyhow::Result<Id> {
         let bytes = parts::length(self.source.size, part);
-        let earlier = self.earlier.parts.get(part).copied();
+        let earlier = match self.earlier.only {
+            Some(_) => None,
+            None => self.earlier.parts.get(part).copied(),
+        };
         let is_changed =
             self.source.changed.range(part * PART_CHUNKS..(part + 1) * PART_CHUNKS).next().is_some();
 
@@ -196,7 +221,8 @@ impl Repository {
 
     /// `None` if the list of its parts cannot be read.
     pub(crate) async fn earlier<'a>(&self, disk: &'a Node) -> anyhow::Result<Option<Earlier<'a>>> {
-        let whole = Earlier { size: disk.size, chunks: &disk.content, tree: disk.subtree, parts: Vec::new() };
+        let whole =
+            Earlier { size: disk.size, chunks: &disk.content, tree: disk.subtree, ..Earlier::default() };
         let Some(tree) = disk.subtree else { return Ok(Some(whole)) };
         Ok(self.parts_of(tree, disk.size).await?.ok().map(|parts| Earlier { parts, ..whole }))
     }
@@ -211,9 +237,10 @@ impl Repository {
     ) -> anyhow::Result<(Node, u64)> {
         let size = source.size;
         let from_parent = source.overlap.saturating_sub(earlier.size).div_ceil(CHUNK_BYTES) as usize;
+        let to_read = source.changed.len() + from_parent - earlier.only.as_ref().map_or(0, BTreeSet::len);
         let mut saver = Saver {
             repository: self,
-            progress: Progress::new(format!("saving {}", source.label), source.changed.len() + from_parent),
+            progress: Progress::new(format!("saving {}", source.label), to_read),
             is_trusted: earlier.tree.is_some_and(|tree| self.known.borrow().whole_disks.contains(&tree)),
             source,
             earlier,
@@ -222,7 +249,8 @@ impl Repository {
             bytes_read: Cell::new(0),
         };
 
-        if size <= UNCUT_BYTES_MAX || !self.cuts_disks.get() {
+        let is_snapshot = saver.source.is_snapshot;
+        if (size <= UNCUT_BYTES_MAX && !is_snapshot) || !self.cuts_disks.get() {
             let chunks = saver.each_part(async |part| saver.save_chunks(part).await).await?.concat();
             return Ok((Node::file(name, timestamp(time), size, chunks), saver.bytes_read.get()));
         }
@@ -231,13 +259,15 @@ impl Repository {
         let tree = self.put_tree(&parts::disk_tree(&trees)).await?;
 
         let whole_disks = &mut self.known.borrow_mut().whole_disks;
-        whole_disks.retain(|known| Some(*known) != saver.earlier.tree);
+        if !is_snapshot {
+            whole_disks.retain(|known| Some(*known) != saver.earlier.tree);
+        }
         whole_disks.insert(tree);
         Ok((Node { size, ..Node::dir(name, tree) }, saver.bytes_read.get()))
     }
 
     /// Makes one file of a disk that is cut.
-    pub(crate) async fn join_parts(&self, disk: &mut Node, time: i64) -> anyhow::Result<()> {
+    pub async fn join_parts(&self, disk: &mut Node, time: i64) -> anyhow::Result<()> {
         let Some(tree) = disk.subtree else { return Ok(()) };
         let size = disk.size;
         let unreadable = |why| anyhow!("the store has lost parts of the backup's {}: {why}", disk.name);

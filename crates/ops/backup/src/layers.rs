@@ -11,7 +11,23 @@ use rados::{Local, Pool};
 use rbd::{LocalImage, Open, directory};
 use runtime::say;
 
+/// A saved snapshot of a disk.
+pub struct Layer<'a> {
+    pub name: &'a str,
+    /// It may still be cut into parts.
+    pub node: &'a Node,
+    pub is_protected: bool,
+}
+
 impl Repository {
+    /// A snapshot as one file, if the store has all of it. Only a few such lists fit into memory together.
+    pub async fn whole_snapshot(&self, node: &Node) -> anyhow::Result<Node> {
+        let mut whole = node.clone();
+        Box::pin(self.join_parts(&mut whole, 0)).await?;
+        self.check_disk(&whole)?;
+        Ok(whole)
+    }
+
     /// Turns an image that has the content of `old` into one with that of `new`.
     async fn write_changes(&self, image: &LocalImage, old: &Node, new: &Node) -> anyhow::Result<()> {
         if new.size != old.size {
@@ -38,28 +54,35 @@ impl Repository {
         Ok(image.flush().await?)
     }
 
-    /// As [`Repository::restore_new`], for an image that also gets these snapshots. The oldest comes first,
-    /// and each has its name.
+    /// As [`Repository::restore_new`], for an image that also gets these snapshots. The oldest comes first.
     pub async fn restore_with_snapshots(
         &self,
-        snapshots: &[(&str, &Node)],
+        snapshots: &[Layer<'_>],
         node: &Node,
         disk: &Disk,
         pool: &Pool<Local>,
         name: &str,
     ) -> anyhow::Result<()> {
-        let Some((_, oldest)) = snapshots.first() else {
+        let Some(oldest) = snapshots.first() else {
             return self.restore_new(node, disk, pool, name).await;
         };
-        let states = Vec::from_iter(snapshots.iter().map(|(_, state)| *state).chain([node]));
-        states.iter().try_for_each(|state| self.check_disk(state))?;
+        self.check_disk(node)?;
+        let oldest = &self.whole_snapshot(oldest.node).await?;
         clear_staging_images(pool, name, name).await?;
 
         let staging_name = new_staging_name(name);
         let add_layers = async |image: &LocalImage| {
-            for ((snapshot, old), new) in snapshots.iter().zip(&states[1..]) {
-                image.snap_create(snapshot).await?;
-                self.write_changes(image, old, new).await?;
+            let mut old = oldest.clone();
+            for (index, snapshot) in snapshots.iter().enumerate() {
+                image.snap_create(snapshot.name).await?;
+                if snapshot.is_protected {
+                    image.snap_protect(snapshot.name).await?;
+                }
+
+                let next = snapshots.get(index + 1).map_or(node, |next| next.node);
+                let new = self.whole_snapshot(next).await?;
+                self.write_changes(image, &old, &new).await?;
+                old = new;
             }
 
             image.release().await;

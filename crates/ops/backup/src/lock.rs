@@ -208,18 +208,21 @@ impl Repository {
     }
 
     /// True if another process has a lock that keeps pruning out.
-    pub(crate) async fn is_busy(&self) -> anyhow::Result<bool> {
+    pub async fn is_busy(&self) -> anyhow::Result<bool> {
         Ok(self.conflict(true).await?.is_some())
     }
 
-    /// Removes the locks whose holders have ended, or with `all` each lock.
+    /// Removes the locks whose holders have ended, and with `all` each shared one.
+    ///
+    /// A backup that loses its lock only fails. A pruning may have removals under way, which would destroy
+    /// the data of the next backup. So its lock stays until it is stale.
     pub async fn unlock(&self, all: bool) -> anyhow::Result<Vec<FoundLock>> {
         let mut found = Vec::new();
         for id in self.list(LOCKS).await?.into_keys() {
             let Some(file) = self.get_file::<Lock>(LOCKS, id).await? else { continue };
             let lock = file.ok();
-            let is_removed =
-                all || lock.as_ref().is_none_or(|lock| is_stale(lock) || is_of_ended_restic(lock));
+            let may_go = |lock: &Lock| (all && !lock.exclusive) || is_stale(lock) || is_of_ended_restic(lock);
+            let is_removed = lock.as_ref().is_none_or(may_go);
             if is_removed {
                 self.remove_file(LOCKS, id).await?;
             }

@@ -428,11 +428,11 @@ impl Repository {
         Ok(tree.nodes.into_iter().map(|node| (node.name.clone(), node)).collect())
     }
 
-    /// The content of a backup. Each disk is one file.
+    /// The content of a backup. Each disk is one file, but the snapshots beside it stay cut into parts.
     pub async fn files(&self, backup: &Backup) -> anyhow::Result<Files> {
         let mut files = self.outline(backup).await?;
         for (name, node) in &mut files.nodes {
-            if files.manifest.is_disk(name) {
+            if files.manifest.is_disk(name) && !files.manifest.is_disk_snapshot(name) {
                 Box::pin(self.join_parts(node, backup.time())).await?;
             }
         }
@@ -462,7 +462,9 @@ impl Repository {
         files: Files,
     ) -> anyhow::Result<Backup> {
         let Files { manifest, mut nodes } = files;
-        let bytes: u64 = nodes.values().map(|node| node.size).sum();
+        let counted =
+            nodes.iter().filter(|(name, _)| manifest.disks.is_empty() || manifest.disks.contains_key(*name));
+        let bytes: u64 = counted.map(|(_, node)| node.size).sum();
 
         let has_parts = nodes.iter().any(|(name, node)| node.subtree.is_some() && manifest.is_disk(name));
         let format = if has_parts { Manifest::FORMAT_WITH_PARTS } else { Manifest::FORMAT };
@@ -487,6 +489,14 @@ impl Repository {
         // If the lock has lapsed or was removed, pruning may have deleted this backup's packs.
         self.confirm_lock().await?;
         let id = self.put_file(SNAPSHOTS, &snapshot).await?;
+
+        // A pruning that has begun between that check and the write has not seen this backup.
+        if let Err(lost) = self.confirm_lock().await {
+            self.forget(id)
+                .await
+                .with_context(|| format!("{lost:#}, and the backup {} stays", id.short()))?;
+            return Err(lost);
+        }
         Ok(Backup { id, item: item.clone(), snapshot })
     }
 }

@@ -336,6 +336,41 @@ async fn unlocking_spares_a_living_holder_and_one_that_is_robbed_commits_nothing
 }
 
 #[tokio::test]
+async fn unlocking_all_lets_no_backup_in_beside_a_living_pruning() {
+    let site = Site::new();
+    let pruner = site.open().await;
+    let other = site.open().await;
+
+    let pruning = pruner.locked(true, async {
+        let found = other.unlock(true).await?;
+        assert_eq!(Vec::from_iter(found.iter().map(|lock| lock.is_removed)), [false]);
+        assert!(other.is_busy().await?);
+        Ok(())
+    });
+    pruning.await.unwrap();
+}
+
+#[tokio::test]
+async fn a_backup_whose_lock_goes_while_it_commits_does_not_stay() {
+    let site = Site::new();
+    let mut writer = site.open().await;
+
+    // Only a commit reads the writer's own lock.
+    let folder = site.folder.path().to_owned();
+    writer.store.on_read = Rc::new(move |read| {
+        let is_committed = fs::read_dir(folder.join(SNAPSHOTS)).is_ok_and(|mut all| all.next().is_some());
+        if is_committed && read.starts_with(LOCKS) {
+            drop(fs::remove_file(folder.join(read)));
+        }
+        Ok(())
+    });
+
+    let why = save(&writer, &["a"]).await.unwrap_err().to_string();
+    assert!(why.ends_with("was removed while it was in use"), "{why}");
+    assert!(writer.backups().await.unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn a_packer_does_not_finish_after_a_pack_was_dropped_on_its_way() {
     use crate::packer::Packer;
     use futures_util::FutureExt;

@@ -10,12 +10,15 @@ use crate::other_clusters::Location;
 use backup::disks::pool;
 use backup::holders::{self, Action};
 use cloud_api::compute::actions::ResetTarget;
+use cloud_api::volume::backups::Backup;
 use cloud_client::{Api, ServerAction, VolumeAction};
-use rados::Errno;
+use rados::{Errno, Rados};
 use rbd::{Header, LocalImage, directory};
+use runtime::say;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
+use steward_core::keys;
 
 /// An image without a record can be taken out of RBD's trash for so long.
 const TRASH_DELAY: Duration = Duration::from_secs(30 * 86_400);
@@ -30,6 +33,8 @@ pub enum Finding {
     /// With the id of a snapshot that it consists of.
     Template(String, String),
     Snapshot(LostSnapshot),
+    /// A Cinder backup, with the pool that should have it.
+    Backup(String, String),
     Unrecorded(String, String),
     /// Why the disks of another cluster are not checked.
     Unreachable(String),
@@ -58,6 +63,9 @@ impl fmt::Display for Finding {
             }
             Finding::Snapshot(lost) => {
                 write!(f, "{lost}; the mend deletes its record")
+            }
+            Finding::Backup(id, pool) => {
+                write!(f, "volume backup {id} has no data in the pool {pool}; the mend sets it to error")
             }
             Finding::Unrecorded(pool, image) => {
                 write!(f, "{pool}/{image} has no record; the mend moves it to the trash")
@@ -168,6 +176,75 @@ async fn missing_elsewhere<'i>(
     Ok(missing)
 }
 
+/// The Cinder backups of all projects that are listed as available.
+async fn available_backups(api: &Api) -> anyhow::Result<Vec<Backup>> {
+    let mut all: Vec<Backup> = Vec::new();
+    loop {
+        let marker = all.last().map(|last| last.id.to_string());
+        let mut query = vec![("all_tenants", "1"), ("status", "available")];
+        query.extend(marker.as_deref().map(|id| ("marker", id)));
+
+        let page = api.list::<Backup>(&query).await?;
+        if page.is_empty() {
+            return Ok(all);
+        }
+        all.extend(page);
+    }
+}
+
+/// The Cinder backups whose pool has no image of their volume with a snapshot.
+async fn lost_backups(cluster: &Cluster, api: &Api) -> anyhow::Result<Vec<Finding>> {
+    let backups = available_backups(api).await?;
+    // One pool has the backups of all projects.
+    let Some(name) = backups.first().map(|backup| &backup.container) else { return Ok(Vec::new()) };
+
+    let mut snapshots = BTreeMap::<String, Vec<String>>::new();
+    if cluster.rados.map().pool_by_name(name).is_some() {
+        let pool = pool(&cluster.rados, name).await?;
+        for (image, id) in directory::list(&pool).await? {
+            let Some((volume, _)) = image.split_once(".backup.") else { continue };
+            let header = match Header::load(&pool, &id, true).await {
+                Err(Errno::ENOENT) => continue,
+                header => header?,
+            };
+            let names = header.snaps.into_values().map(|snap| snap.info.name);
+            snapshots.entry(volume.to_owned()).or_default().extend(names);
+        }
+    }
+
+    let mut lost = Vec::new();
+    for backup in &backups {
+        // An imported record may name a snapshot in any way.
+        let own = format!("backup.{}.snap.", backup.id);
+        let may_be_it = |name: &String| name.starts_with(&own) || !name.starts_with("backup.");
+        if !snapshots.get(&format!("volume-{}", backup.volume_id)).into_iter().flatten().any(may_be_it) {
+            lost.push(Finding::Backup(backup.id.to_string(), name.clone()));
+        }
+    }
+    Ok(lost)
+}
+
+/// The active templates that lack one of their snapshots.
+async fn broken_templates(
+    api: &Api,
+    inventory: &Inventory,
+    lost: &[LostSnapshot],
+) -> anyhow::Result<Vec<Finding>> {
+    let is_lost = |snapshot: &String| {
+        lost.iter().any(|lost| matches!(lost, LostSnapshot::OfVolume { id, .. } if id == snapshot))
+            || templates::volume_with(inventory, snapshot).is_none()
+    };
+
+    let mut broken = Vec::new();
+    for image in inventory.images.iter().filter(|image| image.status == "active") {
+        // Its owner can write any text there.
+        let snapshots = templates::snapshots_of(api, image).await?.into_iter();
+        let missing = snapshots.filter(|id| cloud_api::is_uuid(id)).filter(is_lost);
+        broken.extend(missing.map(|snapshot| Finding::Template(image.id.clone(), snapshot)));
+    }
+    Ok(broken)
+}
+
 async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
     let inventory = api.inventory().await?;
     let mut images = BTreeMap::new();
@@ -204,16 +281,8 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
     lacking(&inventory.images, "deactivated", Finding::Image);
 
     let lost = lost_snapshots::find(cluster, api, &inventory).await?;
-    let is_lost = |snapshot: &String| {
-        lost.iter().any(|lost| matches!(lost, LostSnapshot::OfVolume { id, .. } if id == snapshot))
-            || templates::volume_with(&inventory, snapshot).is_none()
-    };
-    for image in inventory.images.iter().filter(|image| image.status == "active") {
-        // Its owner can write any text there.
-        let snapshots = templates::snapshots_of(api, image).await?.into_iter();
-        let missing = snapshots.filter(|id| cloud_api::is_uuid(id)).filter(is_lost);
-        findings.extend(missing.map(|snapshot| Finding::Template(image.id.clone(), snapshot)));
-    }
+    findings.extend(broken_templates(api, &inventory, &lost).await?);
+    findings.extend(lost_backups(cluster, api).await?);
     findings.extend(lost.into_iter().map(Finding::Snapshot));
 
     for volume in &inventory.volumes {
@@ -245,6 +314,7 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
         Finding::Server(id, _) => api.act_on_server(&id.into(), ServerAction::ResetState(ResetTarget::Error)),
         Finding::Volume(id, _) => api.act_on_volume(&id.into(), VolumeAction::ResetStatus("error")),
         Finding::Image(id, _) | Finding::Template(id, _) => api.deactivate_image(&id.into()),
+        Finding::Backup(id, _) => api.reset_backup_status(&id.into(), "error"),
         Finding::Unreachable(_) => anyhow::bail!("only their cluster's return mends that"),
         Finding::Snapshot(lost) => return lost.delete(api).await,
         Finding::Unrecorded(name, image) => {
@@ -267,4 +337,39 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
         }
     };
     Ok(call.await?)
+}
+
+/// Withdraws the snapshots, templates and Cinder backups whose data a restore has not brought back. It does
+/// so once after [`lost_snapshots::expect`]. One's failure holds no other up.
+pub async fn withdraw_lost_after_restore(cluster: &Cluster, api: &Api) -> anyhow::Result<()> {
+    if cluster.keys(keys::RESTORED).await?.is_empty() {
+        return Ok(());
+    }
+
+    let inventory = api.inventory().await?;
+    let lost = lost_snapshots::find(cluster, api, &inventory).await?;
+    if !lost.is_empty() {
+        say::aside(&format!(
+            "{} snapshots were in no backup, and are deleted: see `ceph log last`",
+            lost.len()
+        ));
+    }
+
+    let mut findings = broken_templates(api, &inventory, &lost).await?;
+    findings.extend(lost_backups(cluster, api).await?);
+    for finding in &findings {
+        say::aside(&finding.to_string());
+    }
+    findings.extend(lost.into_iter().map(Finding::Snapshot));
+
+    let mut result = Ok(());
+    for finding in findings {
+        match mend(cluster, api, &finding).await {
+            Ok(()) => cluster.log(&format!("after the restore, {finding}: done")).await?,
+            Err(error) => result = result.and(Err(error.context(finding))),
+        }
+    }
+
+    cluster.change(&[(keys::RESTORED.into(), None)].into()).await?;
+    result
 }

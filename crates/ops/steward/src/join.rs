@@ -1,7 +1,7 @@
 //! The stewards' first step with a cloud, which `up` and `deploy` take once it runs.
 
 use crate::accounts::{Account, find_user};
-use crate::{Cluster, cloud, lost_snapshots};
+use crate::{Cluster, check, cloud};
 use anyhow::Context;
 use cloud_client::{Api, Auth, Error, Openrc};
 use runtime::say;
@@ -87,8 +87,10 @@ pub async fn join_cloud(cluster: &Cluster, openrc: &Path, records_key: &str) -> 
         say::aside(&format!("the administrator keeps the unused application credential {NAME}: {error:#}"));
     }
 
-    if let Err(error) = lost_snapshots::delete_if_expected(cluster, &admin).await {
-        say::aside(&format!("lost snapshots are still listed: {error:#}. Run `loligo backup check --mend`"));
+    if let Err(error) = check::withdraw_lost_after_restore(cluster, &admin).await {
+        say::aside(&format!(
+            "records without data are still listed: {error:#}. Run `loligo backup check --mend`"
+        ));
     }
     Ok(())
 }

@@ -1,20 +1,18 @@
 //! Snapshots that the cloud's records list, and that their disks lack.
 //!
-//! A backup has only the snapshots of templates, but its records list all. `restore-all` runs before the
-//! restored cloud does, so it leaves a key at the monitors, and the snapshots' records go when the stewards
-//! join that cloud.
+//! A backup may lack snapshots that its records list, and one of release 0.6 has only those of templates.
+//! `restore-all` runs before the restored cloud does, so it leaves a key at the monitors, and the snapshots'
+//! records go when the stewards join that cloud.
 
 use crate::Cluster;
 use crate::cloud::{Disk, Inventory, Resource};
 use anyhow::{bail, ensure};
 use backup::disks::pool;
 use cloud_api::compute::snapshots::{ServerSnapshot, ServerSnapshotStatus};
-use cloud_api::volume::backups::Backup;
 use cloud_client::Api;
 use levels::{Level, StorageLevel};
 use rados::Errno;
 use rbd::{Header, directory};
-use runtime::say;
 use std::fmt;
 use std::time::Duration;
 use steward_core::keys;
@@ -143,35 +141,4 @@ pub async fn expect(cluster: &Cluster) -> anyhow::Result<()> {
         return Ok(());
     }
     cluster.change(&[(keys::RESTORED.into(), Some(backup::now().to_string()))].into()).await
-}
-
-/// Deletes the records of the lost snapshots, once after [`expect`]. One's failure holds no other up.
-pub async fn delete_if_expected(cluster: &Cluster, api: &Api) -> anyhow::Result<()> {
-    if cluster.keys(keys::RESTORED).await?.is_empty() {
-        return Ok(());
-    }
-
-    let lost = find(cluster, api, &api.inventory().await?).await?;
-    if !lost.is_empty() {
-        say::aside(&format!(
-            "{} snapshots were in no backup, and are deleted: see `ceph log last`",
-            lost.len()
-        ));
-    }
-    if !api.list::<Backup>(&[("all_tenants", "1"), ("limit", "1")]).await?.is_empty() {
-        say::aside(
-            "Cinder's backups are listed without their data: see `openstack volume backup list --all-projects`",
-        );
-    }
-
-    let mut result = Ok(());
-    for snapshot in lost {
-        match snapshot.delete(api).await {
-            Ok(()) => cluster.log(&format!("{snapshot} after the restore, and is deleted")).await?,
-            Err(error) => result = result.and(Err(error.context(snapshot))),
-        }
-    }
-
-    cluster.change(&[(keys::RESTORED.into(), None)].into()).await?;
-    result
 }

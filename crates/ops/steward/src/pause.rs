@@ -3,6 +3,7 @@
 use crate::Cluster;
 use crate::cluster::to_json;
 use anyhow::{Context, ensure};
+use backup::Repository;
 use runtime::say;
 use std::collections::BTreeMap;
 use steward_core::keys;
@@ -36,6 +37,23 @@ impl Cluster {
             pause.is_none_or(|pause| pause.is_over),
             "this cloud has volumes in the Ceph cluster {other}, and the restored one would write to them: \
              {ADVICE} on a monitor's host, and repeat this command"
+        );
+        Ok(())
+    }
+
+    /// The FSID of the cluster that this one is a copy of, until that is declared gone. A login that may only
+    /// save images cannot read it.
+    pub(crate) async fn living_original(&self) -> Option<String> {
+        let pause = Pause::read(&self.keys(keys::PAUSE).await.ok()?)?;
+        if pause.is_over { None } else { Some(pause.original) }
+    }
+
+    /// A trial's stale disks must not become the newest backups in its original's store.
+    pub(crate) async fn check_not_in_original_store(&self, repository: &Repository) -> anyhow::Result<()> {
+        let Some(original) = self.living_original().await else { return Ok(()) };
+        ensure!(
+            repository.backups().await?.iter().all(|backup| backup.snapshot.hostname != original),
+            "this is a restored copy of cluster {original}, and that store is the original's: {ADVICE}"
         );
         Ok(())
     }

@@ -67,6 +67,31 @@ request! {
         /// Otherwise all servers and volumes must be the project's, and no server may be locked.
         is_admin: Flag,
     }
+    /// `POST /operator/restore-checks`: would the cloud take these parts of a restore as new?
+    #[derive(Default)]
+    pub struct CheckRestore: Closed {
+        project_id: Text<1, 255>,
+        server: Option<PlannedServer>,
+        volume: Option<PlannedVolume>,
+        /// These two are sealed, as a backup has them.
+        tpm_state: Option<Text<1, { 1 << 21 }>>,
+        uefi_variables: Option<Text<1, { 1 << 21 }>>,
+    }
+    /// What decides on a new server's host.
+    pub struct PlannedServer: Closed {
+        flavor_id: Text<1, 255>,
+        user_id: Text<1, 255>,
+        availability_zone: Option<Text<1, 255>>,
+        group_id: Option<Text<1, 255>>,
+        network_ids: Defaulted<List<Text<1, 255>, 1024>>,
+    }
+    /// What decides on a new volume's backend and encryption.
+    pub struct PlannedVolume: Closed {
+        volume_type_id: Text<1, 255>,
+        size_gib: Count<1>,
+        availability_zone: Option<Text<1, 255>>,
+        sealed_key: Option<Text<1, 1024>>,
+    }
     /// `POST /operator/restores/{restore_id}/swap`.
     pub struct SwapStagingImages: Closed {
         /// The RBD id of each disk's staging image, in the order of the disks.
@@ -312,6 +337,12 @@ response! {
         is_admin: bool,
         /// False for a reader, who may only list backups and restores.
         may_restore: bool,
+    }
+
+    /// Of `POST /operator/restore-checks`.
+    pub struct RestoreCheck: Decode {
+        /// Why the cloud would not take them.
+        obstacle: Option<String>,
     }
 
     /// Of `POST /operator/servers/{server_id}/freeze` and `thaw`.

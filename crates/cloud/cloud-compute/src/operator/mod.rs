@@ -2,6 +2,7 @@
 //!
 //! - `pages`, `steward`: what the operator's web pages and the steward need.
 //! - `saved`: what a backup keeps of a server beside Nova's response.
+//! - `restore_checks`: whether the cloud would take a restored server or volume.
 //! - `level`: the format level. `metrics`: those of servers and hosts.
 //! - `measured`: what servers and hosts really use.
 //! - `tls`: the settings of TLS, and what agents need of them.
@@ -10,6 +11,7 @@ pub mod level;
 pub mod measured;
 pub mod metrics;
 mod pages;
+pub mod restore_checks;
 pub mod saved;
 pub mod steward;
 pub mod tls;

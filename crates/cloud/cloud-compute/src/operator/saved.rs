@@ -30,8 +30,8 @@ use levels::CloudLevel;
 use serde_json::json;
 
 const ADMIN_PASSWORD: &str = "admin-password";
-const TPM_STATE: &str = "tpm-state";
-const UEFI_VARIABLES: &str = "uefi-variables";
+pub(super) const TPM_STATE: &str = "tpm-state";
+pub(super) const UEFI_VARIABLES: &str = "uefi-variables";
 
 /// The host removes the domain, and with it its own files of the TPM and the firmware.
 const DROP_DOMAIN: (TaskState, Step) = (TaskState::RestoringBackup, Step::Host(Power::Gone));

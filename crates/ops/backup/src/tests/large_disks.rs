@@ -57,6 +57,7 @@ impl Image {
                 size: image.size,
                 overlap: 0,
                 changed: image.changed.clone(),
+                is_snapshot: false,
                 read: &|offset, _| {
                     async move { Ok(image.content((offset / CHUNK_BYTES) as usize)) }.boxed_local()
                 },
@@ -203,6 +204,7 @@ async fn an_unchanged_part_is_saved_again_if_other_work_finds_its_tree_damaged()
         size: image.size,
         overlap: 0,
         changed: BTreeSet::from([0]),
+        is_snapshot: false,
         read: &|offset, _| read(offset).boxed_local(),
     };
     let save = async {

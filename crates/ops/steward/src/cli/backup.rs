@@ -20,8 +20,13 @@ use runtime::say;
 use serde_json::{Value, json};
 use std::io::{IsTerminal, Write, stdout};
 use std::path::PathBuf;
+use std::time::Duration;
 use steward_core::restorable::DeployedEntries;
 use steward_core::{Entry, Job, LOCAL_STORE, MANUAL, Schedule, Selector, Settings, StoreSettings};
+use tokio::time::timeout;
+
+/// For a command that also works when the cluster is gone.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The command line.
 #[derive(clap::Args)]
@@ -158,7 +163,7 @@ enum Command {
     Prune(Output),
     /// List the store's locks, and remove those whose holders have ended
     Unlock {
-        /// Remove each lock; only when no backup, restore or pruning of this store runs anywhere
+        /// Also remove the locks of backups and restores that may still run, which then fail
         #[arg(long)]
         all: bool,
         #[command(flatten)]
@@ -486,8 +491,13 @@ pub(super) async fn dump(
             );
         };
 
-        let nodes = if file == Manifest::FILE { repository.nodes(&backup).await? } else { files.nodes };
-        let node = nodes.get(file).with_context(|| format!("the backup has no file {file:?}"))?;
+        let mut nodes = if file == Manifest::FILE { repository.nodes(&backup).await? } else { files.nodes };
+        let node = nodes.get_mut(file).with_context(|| format!("the backup has no file {file:?}"))?;
+        if files.manifest.is_disk_snapshot(file) {
+            repository.join_parts(node, backup.time()).await?;
+        }
+
+        let node = &*node;
         ensure!(node.subtree.is_none(), "{file} is a folder: restore it with --to, or read it with restic");
         let mut chunks = std::pin::pin!(repository.read(node));
         let progress = backup::Progress::new(file, node.content.len());
@@ -564,6 +574,19 @@ async fn check(cluster: &ClusterArgs, mends: bool, output: Output) -> anyhow::Re
     output.document(&findings)?;
     ensure!(left == 0, "records and pools disagree on {left} things");
     output.line("records and pools agree")
+}
+
+/// Refuses the FSID of the command's own cluster, or of its original. It needs no cluster.
+async fn check_is_former(cluster: &ClusterArgs, fsid: &str) -> anyhow::Result<()> {
+    let Ok(Ok(cluster)) = timeout(CONNECT_TIMEOUT, cluster.connect()).await else { return Ok(()) };
+
+    ensure!(fsid != cluster.fsid(), "{fsid} is this cluster: name its backups by their ids");
+    ensure!(
+        cluster.living_original().await.is_none_or(|original| original != fsid),
+        "this is a restored copy of cluster {fsid}: {}",
+        steward_core::pause::ADVICE
+    );
+    Ok(())
 }
 
 async fn forget(
@@ -647,6 +670,9 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
             output.line(&outcome.summary)
         }
         Command::Forget { backups, of_cluster, output } => {
+            if let Some(fsid) = &of_cluster {
+                check_is_former(&cluster, fsid).await?;
+            }
             forget(&open().await?, &backups, of_cluster.as_deref(), output).await
         }
         Command::Prune(output) => print_outcome(&jobs::prune(&open().await?).await?, output),

@@ -1,7 +1,7 @@
 //! `loligo schedule`.
 
 use super::{print_outcome, selectors, table, warn_if_idle};
-use crate::jobs::backups::{own_backups, release};
+use crate::jobs::backups::{own_backups, release, release_temporary};
 use crate::jobs::{self, Run};
 use crate::{Cluster, ClusterArgs};
 use anyhow::{Context, ensure};
@@ -130,6 +130,8 @@ async fn list(cluster: &Cluster, output: Output) -> anyhow::Result<()> {
 pub(crate) async fn release_disks(cluster: &Cluster, run: &Run) -> anyhow::Result<()> {
     let repository = run.repository().await?;
     let work = async {
+        release_temporary(run, cluster, &repository).await;
+
         let own = own_backups(cluster, &repository, &run.name).await?;
         let mut seen = BTreeSet::new();
         for backup in own.iter().rev().filter(|backup: &&Backup| seen.insert(backup.item.clone())) {

@@ -43,6 +43,17 @@ impl LimitArgs {
     }
 }
 
+/// True if a disk or a network file system is mounted directly in a folder. `mounts` is as /proc/self/mounts.
+fn has_mount_point(folder: &Path, mounts: &str) -> bool {
+    // Nobody keeps a store in memory, or in the cluster that it saves.
+    const NOT_FOR_STORES: [&str; 3] = ["tmpfs", "ceph", "fuse.ceph-fuse"];
+
+    mounts.lines().any(|line| {
+        let [_, place, kind, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return false };
+        Path::new(&place.replace("\\040", " ")).parent() == Some(folder) && !NOT_FOR_STORES.contains(&kind)
+    })
+}
+
 /// Refuses to create a store's folder whose path looks mistyped, or whose file system looks unmounted. The
 /// backups would go to this host's own disk.
 pub(super) fn check_new_folder(folder: &Path) -> anyhow::Result<()> {
@@ -51,9 +62,13 @@ pub(super) fn check_new_folder(folder: &Path) -> anyhow::Result<()> {
     // Other errors show when the store is opened, with its owner's rights.
     let is_missing = |path: &Path| matches!(path.try_exists(), Ok(false));
     let Some(parent) = folder.parent() else { return Ok(()) };
-    let is_mount_point = ABOVE_MOUNT_POINTS.iter().any(|above| parent == Path::new(above));
 
-    let required = if is_mount_point { folder } else { parent };
+    // A new name beside a mount point is probably that name, mistyped.
+    let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    let may_be_mount_point =
+        ABOVE_MOUNT_POINTS.iter().any(|above| parent == Path::new(above)) || has_mount_point(parent, &mounts);
+
+    let required = if may_be_mount_point { folder } else { parent };
     ensure!(
         !is_missing(required),
         "{} does not exist. Check the path, and that its file system is mounted. If both are right, create that \
@@ -185,8 +200,28 @@ pub(super) async fn unlock(repository: &Repository, all: bool, output: Output) -
     }
 
     table(["ID", "HOST", "PID", "KIND", "RENEWED", "STATE"], locks.iter().map(ShownLock::row))?;
-    if locks.iter().any(|lock| !lock.removed) {
+    if locks.iter().any(|lock| !lock.removed && lock.exclusive == Some(true)) {
+        say::aside(
+            "an exclusive lock is kept while its holder may prune: at most 30 minutes after its renewal",
+        );
+    } else if locks.iter().any(|lock| !lock.removed) {
         say::aside("a lock is kept while its holder may run. If all holders have ended, add --all");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_folder_directly_above_a_mount_point_has_one() {
+        let mounts = "/dev/sda1 / ext4 rw 0 0\nnas:/export /srv/our\\040shares/nas nfs4 rw 0 0\n\
+                      tmpfs /run/lock tmpfs rw 0 0\n";
+
+        assert!(has_mount_point(Path::new("/srv/our shares"), mounts));
+        for folder in ["/srv", "/srv/our shares/nas", "/run"] {
+            assert!(!has_mount_point(Path::new(folder), mounts), "{folder}");
+        }
+    }
 }

@@ -1,16 +1,21 @@
 //! The job `backup`. [`run`] saves the selected items side by side, and applies the schedule's retention.
 //! [`Saver::save`] does one item: it snapshots the disks, stores them, and commits the backup.
 //!
-//! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
+//! A disk of the cloud, and an image that a selector names, keeps the RBD snapshot of its newest backup. So
+//! the next one asks only about what has changed.
 
+use super::disk_states::{DiskSaver, SavedSnapshots};
+use super::rbd_images::{AllImages, is_cinder_backup};
 use super::rollbacks::Overwrite;
+use super::run_snapshots::{TEMPORARY_SUFFIX, refusal, remove_snapshots, snapshot_prefix, sweep};
 use super::selection::{IN_OTHER_CLUSTER, Selection, is_named};
+use super::templates::Template;
 use super::{Run, RunSummary, records, rollbacks};
 use crate::Cluster;
 use crate::cloud::{Disk, Resource};
 use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
-use backup::disks::{SNAPSHOT_PREFIX, check_one_key, seal_map};
+use backup::disks::{Role, seal_map, versions_file};
 use backup::{Backup, Files, InFlight, Repository};
 use backup_api::ON_REQUEST;
 use backup_core::{Id, Item, Kind};
@@ -24,6 +29,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::Selector;
 use steward_core::expiry::{expired_backups, is_obsolete_snapshot};
+use types::SnapId;
+use types::rbd::{feature, snap_ns};
 
 /// Each image of the cloud has this snapshot, and never changes.
 pub const IMAGE_SNAPSHOT: &str = "snap";
@@ -31,25 +38,6 @@ pub const IMAGE_SNAPSHOT: &str = "snap";
 /// The item of a cluster's records.
 pub fn records_item() -> Item {
     Item { kind: Kind::Records, id: "cluster".into() }
-}
-
-/// Removes an image's snapshots whose names are obsolete.
-async fn remove_snapshots(image: &LocalImage, is_obsolete: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-    image.finish_snap_removals().await.context("cannot finish the removal of a snapshot")?;
-    for snap in image.snaps().await? {
-        if !is_obsolete(&snap.info.name) {
-            continue;
-        }
-
-        match image.snap_remove(snap.info.id).await {
-            Ok(()) | Err(Errno::ENOENT) => {}
-            Err(error) => {
-                return Err(error).with_context(|| format!("cannot remove the snapshot {}", snap.info.name));
-            }
-        }
-    }
-
-    Ok(())
 }
 
 /// Opens images for some work, and closes them. While they are open, their guests wait for their locks.
@@ -80,9 +68,13 @@ pub async fn with_images<T>(
     result
 }
 
-/// The part of a snapshot's name that says which store and schedule it is for.
-pub(super) fn snapshot_prefix(repository: &Repository, schedule: &str) -> String {
-    format!("{SNAPSHOT_PREFIX}{}.{schedule}.", repository.id().short())
+/// Removes the temporary snapshots that an interrupted run of a removed schedule has left.
+pub async fn release_temporary(run: &Run, cluster: &Cluster, repository: &Repository) {
+    let selectors = &run.schedule().select;
+    if selectors.iter().any(Selector::is_whole) {
+        let images = Box::pin(AllImages::list(cluster, selectors, &mut RunSummary::default())).await;
+        Box::pin(sweep(run, cluster, repository, &images.listed)).await;
+    }
 }
 
 /// Removes the snapshots that a backup's disks keep for its schedule, but from the images that are `spared`.
@@ -113,6 +105,18 @@ pub async fn release(
     Ok(())
 }
 
+/// The RBD snapshot from which a disk's content is read.
+#[derive(Clone, Copy)]
+enum Content {
+    Kept(SnapId),
+    /// It is removed when it is read.
+    Temporary(SnapId),
+    /// The last complete mirror snapshot of a non-primary copy. A newer one may replace it at any time.
+    Mirrored(SnapId),
+    /// The image takes none, so it is read while nothing writes to it.
+    Idle,
+}
+
 struct Saver<'a> {
     run: &'a Run,
     cluster: &'a Cluster,
@@ -122,8 +126,10 @@ struct Saver<'a> {
     read: Cell<u64>,
     /// An OSD of release 0.5 changes a map without its seal, so a rollback could make that fit again.
     seals_maps: bool,
-    /// The seals of the object maps before this run's snapshots, by the images' ids.
+    /// The seals of the object maps before this run's snapshots, by the images' locations.
     seals: RefCell<BTreeMap<String, MapSeal>>,
+    /// The names of the snapshots that are saved with templates.
+    template_snapshots: BTreeSet<String>,
 }
 
 impl<'a> Saver<'a> {
@@ -187,6 +193,61 @@ impl<'a> Saver<'a> {
         result
     }
 
+    fn is_whole(&self) -> bool {
+        self.run.schedule().select.iter().any(Selector::is_whole)
+    }
+
+    async fn disk_saver<'s>(
+        &'s self,
+        item: &'s Item,
+        disk: &'s Disk,
+        earlier: &'s Files,
+    ) -> anyhow::Result<DiskSaver<'s>> {
+        Ok(DiskSaver {
+            repository: self.repository,
+            item,
+            disk,
+            pool: self.cluster.pool_of(disk.into()).await?,
+            time: self.run.at,
+            earlier,
+            earlier_snapshots: SavedSnapshots::of(earlier),
+            previous: None,
+            bytes_read: 0,
+        })
+    }
+
+    /// Adds a disk to `files`, with its snapshots if the backup is a whole one.
+    async fn add_disk(
+        &self,
+        mut saver: DiskSaver<'_>,
+        content: Content,
+        files: &mut Files,
+        summary: &mut RunSummary,
+    ) -> anyhow::Result<()> {
+        let snap = match content {
+            Content::Kept(snap) | Content::Temporary(snap) | Content::Mirrored(snap) => snap,
+            Content::Idle => SnapId::HEAD,
+        };
+        if self.is_whole() && saver.item.kind != Kind::Image {
+            Box::pin(saver.save_snapshots(snap, &self.template_snapshots, files, summary)).await?;
+        }
+
+        let seal = self.seals.borrow_mut().remove(&Location::from(saver.disk).to_string());
+        let saved = match content {
+            Content::Kept(_) => saver.save_content(snap, Role::Disk(seal)).await?,
+            Content::Temporary(_) => saver.save_content(snap, Role::DiskWithoutBase).await?,
+            Content::Mirrored(_) => Box::pin(saver.save_mirrored_copy()).await?,
+            Content::Idle => Box::pin(saver.save_idle()).await?,
+        };
+
+        let device = &saver.disk.device;
+        files.nodes.insert(device.clone(), saved.file);
+        files.nodes.extend(saved.versions.map(|versions| (versions_file(device), versions)));
+        files.manifest.disks.insert(device.clone(), saved.disk);
+        self.read.set(self.read.get() + saver.bytes_read);
+        Ok(())
+    }
+
     /// Stores the RBD snapshot `snapshot` of each disk, and commits them as one backup.
     async fn save_disks(
         &self,
@@ -194,47 +255,77 @@ impl<'a> Saver<'a> {
         resource: &Resource,
         snapshot: &str,
         earlier: &Files,
+        summary: &mut RunSummary,
     ) -> anyhow::Result<()> {
         let mut files = Files::default();
-        if let Some(api) =
-            self.selection.api.as_ref().filter(|_| matches!(item.kind, Kind::Server | Kind::Volume))
+        if let Some(api) = &self.selection.api
+            && matches!(item.kind, Kind::Server | Kind::Volume)
         {
             files.manifest.settings = crate::saved::settings(api, item, resource).await?;
         }
 
         for disk in self.disks(resource) {
-            let at_snapshot = Open { snap: Some(snapshot.to_owned()), read_only: true, ..Open::default() };
-            let pool = self.cluster.pool_of(disk.into()).await?;
-            let image = LocalImage::open(&pool, &disk.image, &at_snapshot).await?;
-
-            // The earlier backup of a disk is found by the image's id. Its device's name may have changed.
-            let same_image = earlier
-                .manifest
-                .disks
-                .iter()
-                .find(|(_, old)| old.image_id == image.id() && old.cluster == disk.cluster);
-            let base = same_image.and_then(|(device, old)| Some((earlier.nodes.get(device)?, old)));
-
-            let seal = self.seals.borrow_mut().remove(image.id());
-            let save = async {
-                // The cloud makes no such clones, and its guests may write any bytes.
-                if item.kind == Kind::Rbd {
-                    check_one_key(&image).await?;
-                }
-                self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, seal, base).await
-            };
-            let saved = save.await;
-            image.close().await?;
-            let (node, mut description, bytes_read) =
-                saved.with_context(|| Location::from(disk).to_string())?;
-            description.cluster.clone_from(&disk.cluster);
-
-            files.nodes.insert(disk.device.clone(), node);
-            files.manifest.disks.insert(disk.device.clone(), description);
-            self.read.set(self.read.get() + bytes_read);
+            let saver = self.disk_saver(item, disk, earlier).await?;
+            let snap = saver.header().await?.user_snap(snapshot)?.info.id;
+            let is_temporary = snapshot.ends_with(TEMPORARY_SUFFIX);
+            let content = if is_temporary { Content::Temporary(snap) } else { Content::Kept(snap) };
+            Box::pin(self.add_disk(saver, content, &mut files, summary)).await?;
         }
 
         self.commit(item, &resource.name, files).await
+    }
+
+    /// Saves an RBD image that must get no snapshot from one that it has. False for any other image.
+    async fn save_without_snapshot(
+        &self,
+        item: &Item,
+        resource: &Resource,
+        earlier: &Files,
+        summary: &mut RunSummary,
+    ) -> anyhow::Result<bool> {
+        let disk = &resource.disks[0];
+        let saver = self.disk_saver(item, disk, earlier).await?;
+        let header = saver.header().await.with_context(|| format!("cannot open {}", Location::from(disk)))?;
+        let newest = header.snaps.values().rfind(|snap| snap.info.namespace.kind == snap_ns::USER);
+
+        let content = if header.has(feature::NON_PRIMARY) {
+            let snap = header.last_complete_mirror_snap();
+            Content::Mirrored(
+                snap.context("it is a mirrored copy whose first synchronization has not ended")?,
+            )
+        } else if let Some(newest) = newest
+            && self.is_whole()
+            && is_cinder_backup(&disk.image)
+        {
+            // The cloud deletes such an image with its last snapshot, and one of ours would prevent that.
+            Content::Kept(newest.info.id)
+        } else {
+            return Ok(false);
+        };
+
+        self.save_rbd_image(saver, &resource.name, content, summary).await?;
+        Ok(true)
+    }
+
+    async fn save_rbd_image(
+        &self,
+        saver: DiskSaver<'_>,
+        name: &str,
+        content: Content,
+        summary: &mut RunSummary,
+    ) -> anyhow::Result<()> {
+        let item = saver.item;
+        let mut files = Files::default();
+        Box::pin(self.add_disk(saver, content, &mut files, summary)).await?;
+        self.commit(item, name, files).await
+    }
+
+    /// False for an RBD image that only `cloud` or `storage` selects.
+    fn keeps_snapshot(&self, item: &Item, resource: &Resource) -> bool {
+        let selectors = &self.run.schedule().select;
+        let is_in_named_pool =
+            resource.disks.iter().any(|disk| selectors.contains(&Selector::Pool(disk.pool.clone())));
+        item.kind != Kind::Rbd || is_named(selectors, item) || is_in_named_pool
     }
 
     /// Makes one backup of a server, volume or image. `last` is its newest earlier one.
@@ -256,7 +347,12 @@ impl<'a> Saver<'a> {
             None => Files::default(),
         };
         if item.kind == Kind::Image {
-            return self.save_disks(item, resource, IMAGE_SNAPSHOT, &earlier).await;
+            return self.save_disks(item, resource, IMAGE_SNAPSHOT, &earlier, summary).await;
+        }
+        if item.kind == Kind::Rbd
+            && Box::pin(self.save_without_snapshot(item, resource, &earlier, summary)).await?
+        {
+            return Ok(());
         }
 
         // A backup without the disks of a cluster that is down would let those that have them expire.
@@ -264,13 +360,19 @@ impl<'a> Saver<'a> {
             .check_room_for_snapshot(self.locations(resource).map(|at| (at.cluster, at.pool)))
             .await?;
         let prefix = snapshot_prefix(self.repository, &self.run.name);
-        let snapshot = format!("{prefix}{}.{:04x}", self.run.at, runtime::System::random_u64() as u16);
+        let is_kept = self.keeps_snapshot(item, resource);
+        let suffix = if is_kept { "" } else { TEMPORARY_SUFFIX };
+        let snapshot =
+            format!("{prefix}{}.{:04x}{suffix}", self.run.at, runtime::System::random_u64() as u16);
 
         // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
         let take_snapshots = with_images(self.cluster, self.locations(resource), async |images| {
-            for image in images.iter().filter(|_| self.seals_maps) {
-                let seal = seal_map(image).await?;
-                self.seals.borrow_mut().extend(seal.map(|seal| (image.id().to_owned(), seal)));
+            for (location, image) in self.locations(resource).zip(images) {
+                if self.seals_maps
+                    && let Some(seal) = seal_map(image).await?
+                {
+                    self.seals.borrow_mut().insert(location.to_string(), seal);
+                }
             }
             rbd::group::snap_together(images, &snapshot).await?;
 
@@ -280,8 +382,18 @@ impl<'a> Saver<'a> {
             }
             Ok(overwrites)
         });
-        let take_and_save = async {
-            for (disk, overwrite) in self.selection.frozen(resource, summary, take_snapshots).await? {
+        let taken = self.selection.frozen(resource, summary, take_snapshots).await;
+
+        if item.kind == Kind::Rbd
+            && let Some(cause) = taken.as_ref().err().and_then(refusal)
+        {
+            let saver = self.disk_saver(item, &resource.disks[0], &earlier).await?;
+            let saved = Box::pin(self.save_rbd_image(saver, &resource.name, Content::Idle, summary)).await;
+            return saved.with_context(|| format!("it takes no snapshot, since {cause}"));
+        }
+
+        let check_and_save = async {
+            for (disk, overwrite) in taken? {
                 match overwrite {
                     Overwrite::Copy(staging_id) => {
                         rollbacks::check_abandoned(self.cluster, disk, &staging_id).await?
@@ -292,16 +404,19 @@ impl<'a> Saver<'a> {
                     }
                 }
             }
-            self.save_disks(item, resource, &snapshot, &earlier).await
+            self.save_disks(item, resource, &snapshot, &earlier, summary).await
         };
-        let mut result = take_and_save.await;
+        let mut result = check_and_save.await;
 
         // Each disk is cleaned up, also after a failure. The first error is reported.
         let is_saved = result.is_ok();
-        let is_obsolete = |name: &str| match self.run.name.as_str() {
-            // The next one may never come, and a snapshot would hold its space until then.
-            ON_REQUEST => name.starts_with(&prefix),
-            _ => is_obsolete_snapshot(name, &prefix, &snapshot, is_saved),
+        let is_obsolete = |name: &str| {
+            // The next backup on request may never come, and a snapshot would hold its space until then.
+            if self.run.name == ON_REQUEST || !is_kept {
+                name.starts_with(&prefix)
+            } else {
+                is_obsolete_snapshot(name, &prefix, &snapshot, is_saved)
+            }
         };
         for location in self.locations(resource) {
             let removed = with_images(self.cluster, [location], async |images| {
@@ -313,7 +428,7 @@ impl<'a> Saver<'a> {
         result
     }
 
-    /// Excuses an RBD image that was deleted after its pool was listed, and explains a mirrored copy.
+    /// Excuses an RBD image that was deleted after its pool was listed.
     async fn judge_rbd_failure(
         &self,
         item: &Item,
@@ -326,9 +441,6 @@ impl<'a> Saver<'a> {
                 let id = directory::id_of(&self.cluster.pool_of(at).await?, at.image).await;
                 if id == Err(Errno::ENOENT) { Ok(()) } else { Err(error) }
             }
-            Some(Errno::EROFS) => Err(error.context(format!(
-                "it takes no snapshot, as a mirrored copy does not: save its primary, and add except:{item} here"
-            ))),
             _ => Err(error),
         }
     }
@@ -454,6 +566,10 @@ async fn save_and_expire(
     repository: &Repository,
     summary: &mut RunSummary,
 ) -> anyhow::Result<u64> {
+    if !run.is_scheduled() {
+        cluster.check_not_in_original_store(repository).await?;
+    }
+
     let lost = repository.lost_packs();
     if lost > 0 {
         let advice = "`loligo backup verify` names the older backups that are hurt";
@@ -475,11 +591,11 @@ async fn save_and_expire(
         read: Cell::new(0),
         seals_maps: cluster.has_level(StorageLevel::V5).await,
         seals: RefCell::default(),
+        template_snapshots: selection.templates.values().flat_map(Template::snapshot_names).collect(),
     };
 
     // The records come first, so that they name the disks that are saved.
-    let saves_records =
-        selectors.iter().any(|selector| selector.is_whole() || *selector == Selector::Records);
+    let saves_records = saver.is_whole() || selectors.contains(&Selector::Records);
     if saves_records {
         match saver.save_records(newest.get(&records_item()).copied()).await {
             Ok(()) => summary.made += 1,
@@ -488,6 +604,7 @@ async fn save_and_expire(
     }
 
     saver.save_items(&newest, summary).await;
+    Box::pin(sweep(run, cluster, repository, &selection.listed_pools)).await;
     let read_of_trees = selection.trees.save(run, cluster, repository, &newest, summary).await;
     let read_of_templates = selection.save_templates(run, cluster, repository, &newest, summary).await;
     let bytes_read = saver.read.get() + read_of_trees + read_of_templates;

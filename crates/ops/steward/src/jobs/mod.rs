@@ -2,10 +2,12 @@
 //! loop.
 
 pub mod backups;
+pub mod disk_states;
 mod rbd_images;
 pub mod records;
 mod rollbacks;
 mod run;
+mod run_snapshots;
 pub mod selection;
 mod snapshot_limits;
 mod snapshots;

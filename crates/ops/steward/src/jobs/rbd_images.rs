@@ -14,7 +14,9 @@ use steward_core::Selector;
 pub struct AllImages {
     /// Each has its `POOL[/NAMESPACE]` and its name.
     pub found: BTreeSet<(String, String)>,
-    /// The pools and namespaces whose listing has failed.
+    /// The pools and namespaces that were listed.
+    pub listed: Vec<String>,
+    /// Those whose listing has failed.
     pub unlisted: BTreeSet<String>,
 }
 
@@ -41,11 +43,16 @@ async fn with_namespaces(cluster: &Cluster, name: &str) -> anyhow::Result<Vec<St
     Ok(all)
 }
 
-/// True for the cloud's temporary images and for Cinder's backups, which only repeat a disk of the cloud.
-/// `ids` are those of its servers, volumes and images.
+/// True for `volume-ID.backup.ID`, whose snapshots are a volume's Cinder backups.
+pub fn is_cinder_backup(image: &str) -> bool {
+    image.split_once(".backup.").is_some_and(|(disk, first)| owner_id(disk).is_some() && !first.contains('.'))
+}
+
+/// True for the cloud's temporary images. `ids` are those of its servers, volumes and images.
 fn is_cloud_copy(image: &str, ids: &BTreeSet<&str>) -> bool {
     let Some((disk, suffix)) = image.split_once('.') else { return false };
-    owner_id(disk).is_some_and(|id| ids.contains(id) || suffix.starts_with("backup."))
+    !is_cinder_backup(image)
+        && owner_id(disk).is_some_and(|id| ids.contains(id) || suffix.starts_with("backup."))
 }
 
 impl AllImages {
@@ -64,7 +71,10 @@ impl AllImages {
 
         for place in places {
             match images_of(cluster, &place).await {
-                Ok(images) => all.found.extend(images.into_iter().map(|image| (place.clone(), image))),
+                Ok(images) => {
+                    all.found.extend(images.into_iter().map(|image| (place.clone(), image)));
+                    all.listed.push(place);
+                }
                 Err(error) => all.note_failure(place, &error, summary),
             }
         }
@@ -86,6 +96,10 @@ impl AllImages {
         for disk in resources().flat_map(|resource| &resource.disks) {
             self.remove(disk);
         }
+
+        // A template has an empty RBD image under its id.
+        let images = BTreeSet::from_iter(inventory.images.iter().map(|image| &image.id));
+        self.found.retain(|(pool, image)| !inventory.pools.contains(pool) || !images.contains(image));
 
         let ids = resources().map(|resource| resource.id.as_str()).collect();
         self.found.retain(|(_, image)| !is_cloud_copy(image, &ids));

@@ -34,6 +34,8 @@ pub struct Selection {
     left_out: BTreeSet<Item>,
     /// The selected pools whose images could not be listed. None of those counts as deleted.
     unlisted_pools: BTreeSet<String>,
+    /// The pools and namespaces whose images `cloud` or `storage` has selected.
+    pub listed_pools: Vec<String>,
     /// Of a backup.
     pub templates: BTreeMap<Item, Template>,
     /// Buckets and file systems, which have no disks.
@@ -200,6 +202,7 @@ impl Selection {
             unsettled: BTreeSet::new(),
             left_out: BTreeSet::new(),
             unlisted_pools: BTreeSet::new(),
+            listed_pools: Vec::new(),
             templates: BTreeMap::new(),
             trees: Trees::select(run.schedule(), cluster, summary).await,
             reaches_other_clusters: false,
@@ -220,6 +223,7 @@ impl Selection {
         }
         items.extend(all_images.found.iter().map(|(pool, image)| rbd_image(pool, image)));
         selection.unlisted_pools = all_images.unlisted;
+        selection.listed_pools = all_images.listed;
 
         for selector in selectors {
             match selector {

@@ -5,30 +5,17 @@
 //! volume's present content.
 
 use super::Run;
+use super::disk_states::SavedSnapshots;
 use crate::Cluster;
 use crate::cloud::{Disk, Inventory, Resource};
 use anyhow::Context;
+use backup::disks::{Role, SavedState};
 use backup::{Backup, Files, Repository};
 use backup_core::Item;
 use cloud_api::image::Image;
 use cloud_client::Api;
 use rbd::{LocalImage, Open};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The settings of a template's backup.
-#[derive(Serialize, Deserialize, Default)]
-pub struct SavedTemplate {
-    /// By the snapshots' ids, which are also the names of their files.
-    pub snapshots: BTreeMap<String, backup_core::Disk>,
-}
-
-impl SavedTemplate {
-    /// It is empty for any other backup.
-    pub fn of(files: &Files) -> SavedTemplate {
-        SavedTemplate::deserialize(&files.manifest.settings).unwrap_or_default()
-    }
-}
 
 /// The ids of the snapshots that an image of the inventory consists of. None, unless it is a template.
 pub async fn snapshots_of(api: &Api, image: &Resource) -> anyhow::Result<Vec<String>> {
@@ -48,6 +35,11 @@ pub fn volume_with<'a>(inventory: &'a Inventory, snapshot: &str) -> Option<(&'a 
         let disk = volume.disks.iter().find(|disk| disk.snapshots.iter().any(|id| id == snapshot))?;
         Some((volume, disk))
     })
+}
+
+/// The name of a volume's snapshot on its RBD image.
+fn rbd_name(snapshot_id: &str) -> String {
+    format!("snapshot-{snapshot_id}")
 }
 
 pub struct Template {
@@ -76,6 +68,11 @@ impl Template {
         Ok((!snapshots.is_empty()).then(|| Template { name: image.name.clone(), snapshots }))
     }
 
+    /// The names of its RBD snapshots.
+    pub fn snapshot_names(&self) -> impl Iterator<Item = String> {
+        self.snapshots.keys().map(|id| rbd_name(id))
+    }
+
     pub fn is_local(&self) -> bool {
         self.snapshots.values().all(|disk| disk.cluster.is_none())
     }
@@ -94,31 +91,29 @@ impl Template {
             Some(last) => repository.outline(last).await.unwrap_or_default(),
             None => Files::default(),
         };
-        let earlier_disks = SavedTemplate::of(&earlier).snapshots;
+        let earlier_disks = SavedSnapshots::of(&earlier).snapshots;
 
         let mut files = Files::default();
-        let mut saved = SavedTemplate::default();
         let mut bytes_read = 0;
         for (id, disk) in &self.snapshots {
-            let at_snapshot =
-                Open { snap: Some(format!("snapshot-{id}")), read_only: true, ..Open::default() };
+            let at_snapshot = Open { snap: Some(rbd_name(id)), read_only: true, ..Open::default() };
             let pool = cluster.pool_of(disk.into()).await?;
             let image = LocalImage::open(&pool, &disk.image, &at_snapshot).await;
             let image = image.with_context(|| format!("cannot open its snapshot {id}"))?;
 
             let base = earlier_disks.get(id).filter(|old| old.cluster == disk.cluster);
-            let base = earlier.nodes.get(id).zip(base);
-            let stored = repository.save_disk(id, run.at, &disk.pool, &image, None, base).await;
+            let base =
+                earlier.nodes.get(id).zip(base).map(|(file, disk)| SavedState { file, disk, versions: None });
+            let stored =
+                repository.save_disk(id, run.at, &disk.pool, &image, Role::Disk(None), base.as_slice()).await;
             image.close().await?;
-            let (node, mut description, bytes) = stored.with_context(|| format!("its snapshot {id}"))?;
-            description.cluster.clone_from(&disk.cluster);
+            let mut stored = stored.with_context(|| format!("its snapshot {id}"))?;
+            stored.disk.cluster.clone_from(&disk.cluster);
 
-            files.nodes.insert(id.clone(), node);
-            saved.snapshots.insert(id.clone(), description);
-            bytes_read += bytes;
+            SavedSnapshots::add(&mut files, id.clone(), stored.file, &stored.disk);
+            bytes_read += stored.bytes_read;
         }
 
-        files.manifest.settings = serde_json::to_value(saved)?;
         let tags = [("schedule", run.name.as_str()), ("name", self.name.as_str())];
         repository.commit(&cluster.fsid(), item, run.at, &tags, files).await?;
         Ok(bytes_read)

@@ -1,6 +1,6 @@
 //! [`Trees`]: the buckets and the folders of CephFS that a backup job saves.
 
-use super::backups::snapshot_prefix;
+use super::run_snapshots::snapshot_prefix;
 use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::file_systems::{FileSystems, split_id};

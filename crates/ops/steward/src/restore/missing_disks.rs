@@ -1,12 +1,13 @@
-//! The disks that a cluster lacks, under their former names, and with the snapshots of templates.
+//! The disks that a cluster lacks, under their former names, and with their snapshots.
 
+use super::newer::Choice;
 use super::{Restorer, disks, exists};
 use crate::jobs::backups::{IMAGE_SNAPSHOT, with_images};
-use crate::jobs::templates::SavedTemplate;
+use crate::jobs::disk_states::SavedSnapshots;
 use crate::other_clusters::Location;
 use anyhow::{Context, ensure};
 use backup::disks::pool;
-use backup::{Backup, Files};
+use backup::{Backup, Files, Layer};
 use backup_core::{Disk, Kind, Node};
 use futures_util::{StreamExt, stream};
 use rados::{Errno, Local, Op, Pool, Rados};
@@ -19,20 +20,35 @@ use types::rbd::protection;
 /// An xattr of a restored image's header, with the id that the image had when it was saved.
 const RESTORED_FROM: &[u8] = b"loligo.restored_from";
 
-/// The saved snapshots of each image, by its pool and name, and then by their former ids.
-type Snapshots = BTreeMap<(String, String), BTreeMap<u64, (String, Node)>>;
+/// The saved snapshots of each image, by its pool and name, and then by their own names.
+type Snapshots = BTreeMap<(String, String), BTreeMap<String, (Node, Disk)>>;
 
-fn snapshots_in<'a>(contents: impl Iterator<Item = &'a Files>) -> Snapshots {
+/// The snapshots of templates, and of the disks that these backups still list.
+fn snapshots_in(contents: &[(&Backup, Files)]) -> Snapshots {
     let mut snapshots = Snapshots::new();
-    for files in contents {
-        for (name, disk) in SavedTemplate::of(files).snapshots {
-            if let Some(node) = files.nodes.get(&name).filter(|_| disk.cluster.is_none()) {
-                let of_image = snapshots.entry((disk.pool, disk.image)).or_default();
-                of_image.insert(disk.snapshot_id, (disk.snapshot, node.clone()));
+    for (backup, files) in contents {
+        for (name, snapshot) in SavedSnapshots::of(files).snapshots {
+            let is_its_disk = |disk: &Disk| Location::from(disk) == Location::from(&snapshot);
+            let is_wanted = backup.item.kind == Kind::Image || files.manifest.disks.values().any(is_its_disk);
+
+            if is_wanted
+                && snapshot.cluster.is_none()
+                && let Some(node) = files.nodes.get(&name)
+            {
+                let of_image = snapshots.entry((snapshot.pool.clone(), snapshot.image.clone())).or_default();
+                of_image.insert(snapshot.snapshot.clone(), (node.clone(), snapshot));
             }
         }
     }
     snapshots
+}
+
+/// The snapshots that a template consists of. Any other backup has none.
+fn template_snapshots(backup: &Backup, files: &Files) -> Vec<Disk> {
+    match backup.item.kind {
+        Kind::Image => SavedSnapshots::of(files).snapshots.into_values().collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// True if the image of a disk's name is that disk, or a restored copy of it.
@@ -79,6 +95,25 @@ impl Restorer<'_> {
             && exists(&pool(rados, &disk.pool).await?, &disk.image).await?)
     }
 
+    /// A disk's snapshots that the store has whole, oldest first. It names the others.
+    async fn layers<'s>(&self, disk: &Disk, snapshots: &'s Snapshots) -> Vec<Layer<'s>> {
+        let own = snapshots.get(&(disk.pool.clone(), disk.image.clone()));
+        let mut own = Vec::from_iter(own.into_iter().flat_map(BTreeMap::values));
+        own.sort_by_key(|(_, snapshot)| snapshot.snapshot_id);
+
+        let mut layers = Vec::new();
+        for (node, Disk { snapshot: name, is_protected, .. }) in own {
+            match self.repository.whole_snapshot(node).await {
+                Ok(_) => layers.push(Layer { name, node, is_protected: *is_protected }),
+                Err(error) => {
+                    let item = format!("the snapshot {}@{name}", Location::from(disk));
+                    self.report.leave_out(&item, &format!("{error:#}"));
+                }
+            }
+        }
+        layers
+    }
+
     /// `making_pool` lets one disk at a time look for its pool, and make it.
     async fn missing_disk(
         &self,
@@ -103,6 +138,7 @@ impl Restorer<'_> {
             }
         } else if self.is_dry_run {
             self.repository.check_disk(node)?;
+            self.layers(disk, snapshots).await;
             self.report_image(&image_spec, node)?;
         } else {
             let turn = making_pool.lock().await;
@@ -110,9 +146,8 @@ impl Restorer<'_> {
             drop(turn);
 
             let pool = pool(rados, &disk.pool).await?;
-            let own = snapshots.get(&(disk.pool.clone(), disk.image.clone())).into_iter().flatten();
-            let own = Vec::from_iter(own.map(|(_, (name, node))| (name.as_str(), node)));
-            self.repository.restore_with_snapshots(&own, node, disk, &pool, &disk.image).await?;
+            let layers = self.layers(disk, snapshots).await;
+            self.repository.restore_with_snapshots(&layers, node, disk, &pool, &disk.image).await?;
 
             let header = names::header(&directory::id_of(&pool, &disk.image).await?);
             pool.operate(header, Op::write().set_xattr(RESTORED_FROM, disk.image_id.as_bytes())).await?;
@@ -150,9 +185,8 @@ impl Restorer<'_> {
     /// Another cluster has not been lost with ours, and its disks are newer than their backups. Besides, only
     /// the cloud knows its logins, and that does not run yet.
     fn pass_over_other_clusters(&self, backup: &Backup, files: &mut Files) {
-        let snapshots = SavedTemplate::of(files).snapshots;
-        for disk in files.manifest.disks.values().chain(snapshots.values()).filter(|it| it.cluster.is_some())
-        {
+        let snapshots = template_snapshots(backup, files);
+        for disk in files.manifest.disks.values().chain(&snapshots).filter(|it| it.cluster.is_some()) {
             self.report.other_cluster.replace(disk.cluster.clone());
             self.report.note(&format!(
                 "{} goes on with {} as it is there. If that is lost, see `loligo backup restore {}`",
@@ -164,20 +198,44 @@ impl Restorer<'_> {
         files.manifest.disks.retain(|_, disk| disk.cluster.is_none());
     }
 
+    /// Only a whole backup has snapshots. So a newer one gets those of the backup that it stands in for.
+    async fn files_with_snapshots(&self, choice: Choice<'_>) -> anyhow::Result<Files> {
+        let mut files = self.repository.files(choice.backup).await?;
+
+        if choice.of_run.id != choice.backup.id {
+            let mut of_run = self.repository.outline(choice.of_run).await?;
+            for (name, snapshot) in SavedSnapshots::of(&of_run).snapshots {
+                if let Some(node) = of_run.nodes.remove(&name) {
+                    SavedSnapshots::add(&mut files, name, node, &snapshot);
+                }
+            }
+            self.name_unsaved_snapshots(&of_run);
+        }
+
+        self.name_unsaved_snapshots(&files);
+        Ok(files)
+    }
+
+    fn name_unsaved_snapshots(&self, files: &Files) {
+        for spec in SavedSnapshots::of(files).unsaved_snapshots {
+            self.report.note(&format!("the snapshot {spec} was not saved, and does not come back"));
+        }
+    }
+
     /// Restores the disks of several backups side by side, and gives the failures. A disk that several have
     /// comes from the first.
     pub(super) async fn missing_disks<'b>(
         &self,
-        backups: Vec<&'b Backup>,
+        choices: Vec<Choice<'b>>,
     ) -> Vec<(&'b Backup, anyhow::Error)> {
         let at_once = self.repository.items_at_once();
-        let reading = stream::iter(&backups).map(|backup| self.repository.files(backup));
+        let reading = stream::iter(&choices).map(|choice| self.files_with_snapshots(*choice));
         let read: Vec<_> = reading.buffered(at_once).collect().await;
 
         let mut failures = Vec::new();
         let mut contents = Vec::new();
         let mut seen = BTreeSet::new();
-        for (backup, files) in backups.into_iter().zip(read) {
+        for (Choice { backup, .. }, files) in choices.into_iter().zip(read) {
             match files {
                 Ok(mut files) => {
                     self.pass_over_other_clusters(backup, &mut files);
@@ -191,7 +249,7 @@ impl Restorer<'_> {
             }
         }
 
-        let snapshots = snapshots_in(contents.iter().map(|(_, files)| files));
+        let snapshots = snapshots_in(&contents);
         let making_pool = Mutex::new(());
         let restore = async |(backup, files): &(&'b Backup, Files)| {
             for disk in disks(files) {
@@ -206,7 +264,7 @@ impl Restorer<'_> {
         failures.extend(results.into_iter().flatten());
 
         for (backup, files) in contents.iter().filter(|_| !self.is_dry_run) {
-            for disk in SavedTemplate::of(files).snapshots.values().filter(|disk| disk.cluster.is_none()) {
+            for disk in template_snapshots(backup, files).iter().filter(|disk| disk.cluster.is_none()) {
                 if let Err(error) = self.finish_snapshot(disk).await {
                     self.report.leave_out(&backup.item, &format!("{error:#}"));
                 }

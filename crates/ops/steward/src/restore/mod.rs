@@ -16,6 +16,7 @@ pub mod new_volumes;
 mod newer;
 mod nfs;
 pub mod observer;
+mod obstacles;
 pub mod plan;
 mod quotas;
 mod report;
@@ -70,12 +71,29 @@ impl Restorer<'_> {
         self.report.add(Restored::new("rbd", image_spec), &line)
     }
 
+    /// For a restore that makes new disks without their snapshots.
+    fn name_snapshots_left_behind(&self, backup: &Backup, files: &Files) {
+        let count = files.nodes.keys().filter(|name| files.manifest.is_disk_snapshot(name)).count();
+        if count > 0 {
+            self.report.note(&format!(
+                "the backup's {} will not be on the new disks: see `loligo backup dump {}`",
+                steward_core::text::count(count as u64, "snapshot"),
+                backup.id.short()
+            ));
+        }
+    }
+
     /// In the place of the disks that were saved: of those with these devices, or of all.
     pub async fn in_place(&self, backup: &Backup, devices: &[String]) -> anyhow::Result<()> {
         ensure!(
             backup.item.kind != Kind::Image,
             "an image never changes: `loligo backup dump` gives its file"
         );
+        let origin = &backup.snapshot.hostname;
+        if *origin != self.cluster.fsid() {
+            self.report.note(&format!("another cluster has made this backup: {origin}"));
+        }
+
         let files = self.repository.files(backup).await?;
         self.replace(&Request { backup, files: &files, devices, new_volumes: &[], observer: self.report })
             .await
@@ -96,6 +114,8 @@ impl Restorer<'_> {
                 Vec::from_iter(files.manifest.disks.into_keys()).join(" ")
             );
         };
+        self.name_snapshots_left_behind(backup, &files);
+
         let pool = pool(&self.cluster.rados, name).await?;
         if self.is_dry_run {
             self.repository.check_disk(node)?;

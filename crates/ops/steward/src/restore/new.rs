@@ -305,6 +305,7 @@ impl Restorer<'_> {
         let blueprint = Blueprint::of(backup, files, options, admin, self.report).await?;
         blueprint.volumes.iter().try_for_each(|volume| self.repository.check_disk(volume.node))?;
         blueprint.check_quotas().await?;
+        self.name_snapshots_left_behind(backup, files);
         if self.is_dry_run {
             Box::pin(blueprint.foresee_losses()).await?;
             return blueprint.announce(self.report);

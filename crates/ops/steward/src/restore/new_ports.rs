@@ -159,11 +159,17 @@ impl NewPorts<'_> {
         })
     }
 
-    /// For a dry run: names what the card's new port would lack.
-    pub async fn foresee_losses(&self, saved: &Value, card: &Card) -> anyhow::Result<()> {
+    /// A project's ports may share a DNS name, and a new one would draw a part of the other's traffic.
+    async fn is_dns_name_taken(&self, name: &Value, network: &Network) -> anyhow::Result<bool> {
+        let neighbours = self.user.list::<Port>(&[("network_id", network.id.as_str())]).await?;
+        Ok(neighbours.iter().any(|port| *name == port.dns_name))
+    }
+
+    /// For a dry run: names what the card's new port would lack. Gives the id of its network.
+    pub async fn foresee_losses(&self, saved: &Value, card: &Card) -> anyhow::Result<String> {
         let relation = self.relation_of(card).await?;
         if relation == Relation::Same {
-            return Ok(());
+            return Ok(text(&saved["network_id"]).to_owned());
         }
 
         let lose = |field: &str, reason: &str| {
@@ -179,6 +185,12 @@ impl NewPorts<'_> {
             }
         }
 
+        if let Some(policy) = saved["qos_policy_id"].as_str()
+            && unless_gone(self.user.find_qos_policy(policy).await)?.is_none()
+        {
+            lose("qos_policy_id", "the policy is gone, or the project may not use it");
+        }
+
         let has_pairs = !items(&saved["allowed_address_pairs"]).is_empty();
         if has_pairs
             && !self.is_own(&network.standard.project_id)
@@ -189,7 +201,13 @@ impl NewPorts<'_> {
 
         // All else stays with an original that still exists.
         if relation == Relation::Copy {
-            return Ok(());
+            return Ok(network.id.to_string());
+        }
+
+        let dns_name = &saved["dns_name"];
+        let is_chosen = !card.is_named_after_server && !text(dns_name).is_empty();
+        if is_chosen && self.is_dns_name_taken(dns_name, &network).await? {
+            lose("dns_name", "another port has it");
         }
 
         let neighbours = self.admin.list::<Port>(&[("network_id", network.id.as_str())]).undecoded().await?;
@@ -215,7 +233,7 @@ impl NewPorts<'_> {
                 lose(field, reason);
             }
         }
-        Ok(())
+        Ok(network.id.to_string())
     }
 }
 
@@ -351,9 +369,7 @@ impl NewPort<'_> {
             return Ok(());
         }
 
-        // A project's ports may share a name, and this one would draw a part of the other's traffic.
-        let neighbours = self.all.user.list::<Port>(&[("network_id", self.network.id.as_str())]).await?;
-        if neighbours.iter().any(|port| *name == port.dns_name) {
+        if self.all.is_dns_name_taken(name, &self.network).await? {
             self.explain("dns_name", "another port has it");
             return Ok(());
         }

@@ -3,25 +3,25 @@
 use super::audit::{ANY_FIELD, Audit, Counterparts, Successor};
 use super::hold::Hold;
 use super::leftovers::unless_gone;
-use super::machine;
 use super::new::NewOptions;
 use super::new_ports::NewPorts;
 use super::observer::{Declined, Observer};
+use super::{machine, obstacles};
 use crate::cloud::{await_status, items, text};
 use crate::contents::is_generated;
 use crate::key_pair;
 use crate::saved::{self, SERVER_VERSION};
 use anyhow::{anyhow, bail, ensure};
 use backup::Files;
-use backup_api::saved::{Card, Drive, DriveSource, Machine, Medium};
+use backup_api::saved::{Card, Drive, DriveSource, Machine, Medium, Sealed};
 use cloud_api::IdOf;
 use cloud_api::compute::flavors::Flavor;
 use cloud_api::compute::hardware::CDS_MAX;
-use cloud_api::compute::operator::ServerKey;
+use cloud_api::compute::operator::{CheckRestore, PlannedServer, ServerKey};
 use cloud_api::compute::servers::Server;
 use cloud_client::{Api, Error, Nic, ServerDisks, ServerSpec, VolumeMapping};
 use http_core::Fault;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use steward_core::differences::Relation;
@@ -183,23 +183,93 @@ impl<'a> ServerPlan<'a> {
         Ok(())
     }
 
-    /// For a dry run: names what the new server would lack.
+    fn wishes(&self) -> Wishes<'a> {
+        let saved = self.saved();
+        let group = match self.relation {
+            Relation::Replacement => saved["server_groups"][0].as_str(),
+            _ => None,
+        };
+        Wishes { hostname: self.hostname, zone: non_empty(&saved["pinned_availability_zone"]), group }
+    }
+
+    fn no_parts(&self) -> CheckRestore {
+        CheckRestore { project_id: self.user.project.to_string(), ..CheckRestore::default() }
+    }
+
+    /// For a dry run: names the wishes that [`ServerPlan::place`] would drop, and fails if no host fits.
+    async fn foresee_placement(&self, network_ids: &[String], observer: &dyn Observer) -> anyhow::Result<()> {
+        let wishes = Wishes { hostname: None, ..self.wishes() };
+        let mut cause = String::new();
+
+        for Wishes { zone, group, .. } in wishes.choices() {
+            let server = PlannedServer {
+                flavor_id: self.flavor.summary.id.to_string(),
+                user_id: self.user.user.to_string(),
+                availability_zone: zone.map(str::to_owned),
+                group_id: group.map(str::to_owned),
+                network_ids: network_ids.to_vec(),
+            };
+            let parts = CheckRestore { server: Some(server), ..self.no_parts() };
+            if let Some(obstacle) = obstacles::find(self.admin, observer, &parts).await? {
+                cause = obstacle;
+                continue;
+            }
+
+            if zone != wishes.zone {
+                observer.leave_out("the pinned_availability_zone of the server", &cause);
+            }
+            if group != wishes.group {
+                observer.leave_out("the server_groups of the server", &cause);
+            }
+            return Ok(());
+        }
+        bail!(Declined::because(format!("no host would take the server: {cause}")))
+    }
+
+    /// For a dry run: names what the new server would lack, and fails if it could not be made.
     pub async fn foresee_losses(
         &self,
         machine: &Machine,
         audit: &Audit<'_>,
         observer: &dyn Observer,
     ) -> anyhow::Result<()> {
-        let is_hostname_taken = self.hostname.is_none() && non_empty(&self.saved()[HOSTNAME]).is_some();
+        let saved = self.saved();
+        let lose =
+            |field: &str, reason: &str| observer.leave_out(&format!("the {field} of the server"), reason);
+
+        let is_hostname_taken = self.hostname.is_none() && non_empty(&saved[HOSTNAME]).is_some();
         if self.relation == Relation::Replacement && is_hostname_taken {
-            observer.leave_out(&format!("the {HOSTNAME} of the server"), "another server has it");
+            lose(HOSTNAME, "another server has it");
+        }
+        if saved["key_name"].is_string() && self.key_pair.is_none() {
+            lose("key_name", "the key pair is gone");
+        }
+
+        let Flavor { vcpus, ram_mib, disk_gib, extra_specs, .. } = &self.flavor;
+        let present = json!({"vcpus": vcpus, "ram": ram_mib, "disk": disk_gib, "extra_specs": extra_specs});
+        for field in ["vcpus", "ram", "disk", "extra_specs"] {
+            if saved["flavor"].get(field).is_some_and(|value| *value != present[field]) {
+                lose(&format!("flavor.{field}"), "the flavor of that name has changed");
+            }
+        }
+
+        let data = |secret: &Option<Sealed>| secret.as_ref().map(|sealed| sealed.data.clone());
+        let tpm = CheckRestore { tpm_state: data(&machine.tpm_state), ..self.no_parts() };
+        let uefi = CheckRestore { uefi_variables: data(&machine.uefi_variables), ..self.no_parts() };
+        for (field, parts) in [("tpm_state", tpm), ("uefi_variables", uefi)] {
+            if (parts.tpm_state.is_some() || parts.uefi_variables.is_some())
+                && let Some(obstacle) = obstacles::find(self.admin, observer, &parts).await?
+            {
+                lose(field, &obstacle);
+            }
         }
 
         let ports = self.ports(audit, observer);
-        for (card, saved) in self.cards(machine) {
-            ports.foresee_losses(saved, card).await?;
+        let mut network_ids = Vec::new();
+        for (card, port) in self.cards(machine) {
+            network_ids.push(ports.foresee_losses(port, card).await?);
         }
-        Ok(())
+        self.foresee_placement(&network_ids, observer).await
     }
 
     /// Where each saved disk is now. The cloud makes some anew, under their former names.
@@ -239,13 +309,8 @@ impl<'a> ServerPlan<'a> {
         created: &mut Created,
     ) -> anyhow::Result<IdOf<Server>> {
         let saved = self.saved();
-        let wishes = Wishes {
-            hostname: self.hostname,
-            zone: non_empty(&saved["pinned_availability_zone"]),
-            group: saved["server_groups"][0].as_str().filter(|_| self.relation == Relation::Replacement),
-        };
 
-        let mut choices = wishes.choices().into_iter().peekable();
+        let mut choices = self.wishes().choices().into_iter().peekable();
         while let Some(Wishes { hostname, zone, group }) = choices.next() {
             let is_last = choices.peek().is_none();
             spec.hostname = hostname;

@@ -1,15 +1,16 @@
 //! The volumes of a restore as a new server or volume, while they are still empty.
 
-use super::GIB;
 use super::audit::{Audit, Successor, attempt};
 use super::leftovers::{UNFINISHED, unless_gone};
 use super::observer::{Declined, Observer};
+use super::{GIB, obstacles};
 use crate::cloud::{self, await_status, text};
 use crate::saved::{self, texts};
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use backup_api::saved::VolumeSettings;
 use backup_core::Node;
 use cloud_api::IdOf;
+use cloud_api::compute::operator::{CheckRestore, PlannedVolume};
 use cloud_api::volume::types::VolumeType;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::{Api, VolumeAction, VolumeSpec};
@@ -21,6 +22,8 @@ use steward_core::restores::{Created, NewVolume};
 /// The most image properties that one request can give a volume.
 const PROPERTIES_MAX: usize = 128;
 const TYPE_IS_GONE: &str = "the type is gone, or the project may no longer use it";
+const ZONE_REFUSES: &str = "that zone did not take the volume";
+const NO_BACKEND: &str = "no backend of its type took the volume";
 const IN_NO_GROUP: &str = "a new volume is in no group";
 
 /// How a server boots from a volume.
@@ -100,19 +103,63 @@ impl NewVolumes<'_> {
         Ok(found.map(|position| types.swap_remove(position)))
     }
 
-    /// For a dry run: names what the new volume would lack.
+    async fn obstacle(
+        &self,
+        plan: &VolumePlan<'_>,
+        volume_type: &VolumeType,
+        zone: Option<&str>,
+    ) -> anyhow::Result<Option<String>> {
+        let volume = PlannedVolume {
+            volume_type_id: volume_type.id.to_string(),
+            size_gib: plan.size_gib(),
+            availability_zone: zone.map(str::to_owned),
+            sealed_key: plan.settings.key.clone(),
+        };
+        let project_id = self.user.project.to_string();
+        let parts = CheckRestore { project_id, volume: Some(volume), ..CheckRestore::default() };
+        obstacles::find(self.admin, self.observer, &parts).await
+    }
+
+    /// For a dry run: names what the new volume would lack, and fails if [`NewVolumes::create`] would.
     pub async fn foresee_losses(&self, plan: &VolumePlan<'_>) -> anyhow::Result<()> {
         let saved = plan.saved;
-        let Some(id) = saved["id"].as_str() else { return Ok(()) };
-        let label = saved::volume_label(saved);
+        let label = match saved {
+            Value::Null => format!("the disk {}", plan.node.name),
+            _ => saved::volume_label(saved),
+        };
+        let lose =
+            |field: &str, reason: &str| self.observer.leave_out(&format!("the {field} of {label}"), reason);
 
-        if saved["volume_type"].is_string() && self.find_type(saved).await?.is_none() {
-            self.observer.leave_out(&format!("the volume_type_id of {label}"), TYPE_IS_GONE);
+        let volume_type = match self.find_type(saved).await? {
+            Some(volume_type) => volume_type,
+            None => {
+                if saved["volume_type"].is_string() {
+                    lose("volume_type_id", TYPE_IS_GONE);
+                }
+                self.user.default_volume_type().await?
+            }
+        };
+
+        let zone = saved["availability_zone"].as_str();
+        let mut obstacle = self.obstacle(plan, &volume_type, zone).await?;
+        if obstacle.is_some() && zone.is_some() {
+            obstacle = self.obstacle(plan, &volume_type, None).await?;
+            if obstacle.is_none() {
+                lose("availability_zone", ZONE_REFUSES);
+            }
         }
+        if obstacle.is_some() && plan.was_elsewhere && plan.settings.key.is_none() {
+            lose("volume_type_id", NO_BACKEND);
+            obstacle = self.obstacle(plan, &self.user.default_volume_type().await?, None).await?;
+        }
+        if let Some(obstacle) = obstacle {
+            bail!(Declined::because(format!("the cloud would not make {label}: {obstacle}")));
+        }
+
         if saved["group_id"].is_string()
-            && unless_gone(self.admin.show::<Volume>(&id.into()).await)?.is_none()
+            && unless_gone(self.admin.show::<Volume>(&text(&saved["id"]).into()).await)?.is_none()
         {
-            self.observer.leave_out(&format!("the group_id of {label}"), IN_NO_GROUP);
+            lose("group_id", IN_NO_GROUP);
         }
         Ok(())
     }
@@ -167,7 +214,7 @@ impl NewVolumes<'_> {
         // The zone may be gone, or may have no backend for the type any more.
         if made.is_err() && spec.availability_zone.take().is_some() {
             self.forget_failed(created, count).await?;
-            self.audit.explain(text(&saved["id"]), "availability_zone", "that zone did not take the volume");
+            self.audit.explain(text(&saved["id"]), "availability_zone", ZONE_REFUSES);
             made = self.try_create(plan, &spec, created).await;
         }
 
@@ -176,7 +223,7 @@ impl NewVolumes<'_> {
         if has_no_backend && plan.was_elsewhere && settings.key.is_none() {
             self.forget_failed(created, count).await?;
             for field in ["volume_type", "volume_type_id"] {
-                self.audit.explain(text(&saved["id"]), field, "no backend of its type took the volume");
+                self.audit.explain(text(&saved["id"]), field, NO_BACKEND);
             }
             spec.volume_type = None;
             made = self.try_create(plan, &spec, created).await;

@@ -12,6 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 /// So many newer backups that are not taken are named.
 const NAMED_MAX: usize = 20;
 
+/// The backups from which an item is restored.
+#[derive(Clone, Copy)]
+pub(super) struct Choice<'a> {
+    /// It has the item's content.
+    pub backup: &'a Backup,
+    /// The newest one up to the records' run.
+    pub of_run: &'a Backup,
+}
+
 /// What the cloud's records rely on. A rebuild, a move or another key gives a disk another id.
 fn shape(files: &Files) -> BTreeSet<(Location<'_>, &str, u64)> {
     disks(files).map(|(node, disk)| (disk.into(), &*disk.image_id, node.size)).collect()
@@ -60,6 +69,32 @@ impl Restorer<'_> {
         }
     }
 
+    /// Names the newest backups of items that come back without them. Those up to `until` were asked for, so
+    /// the restore is incomplete without them.
+    fn name_passed_over(&self, backups: Vec<&Backup>, until: i64) {
+        let (wanted, unwanted): (Vec<_>, Vec<_>) =
+            backups.into_iter().partition(|backup| backup.time() <= until);
+
+        for backup in wanted {
+            let id = backup.id.short();
+            let reason = format!(
+                "its backup of {} does not fit the older databases: see `loligo backup restore {id}`",
+                backup.snapshot.time
+            );
+            self.report.leave_out(&format_args!("the newest state of {}", backup.item), &reason);
+        }
+
+        for backup in unwanted.iter().take(NAMED_MAX) {
+            let which = format!("{} of {}", backup.id.short(), backup.snapshot.time);
+            self.report
+                .note(&format!("{} has the newer backup {which}: see `loligo backup restore`", backup.item));
+        }
+        if unwanted.len() > NAMED_MAX {
+            let more = unwanted.len() - NAMED_MAX;
+            self.report.note(&format!("{more} more items have newer backups: see `loligo backup list`"));
+        }
+    }
+
     /// The backup of each of these items that has one: the newest up to the time `until` that fits the
     /// records. Newer ones that are not taken are named. `all` has the oldest first.
     pub(super) async fn choose_backups<'b>(
@@ -68,46 +103,39 @@ impl Restorer<'_> {
         records: &Backup,
         items: &[Item],
         until: i64,
-    ) -> BTreeMap<&'b Item, &'b Backup> {
+    ) -> BTreeMap<&'b Item, Choice<'b>> {
         let mut histories = BTreeMap::<&Item, Vec<&Backup>>::new();
         for backup in all.iter().filter(|backup| backup.snapshot.hostname == records.snapshot.hostname) {
             histories.entry(&backup.item).or_default().push(backup);
         }
+        histories.retain(|item, _| item.kind != Kind::Records);
 
         let wanted = BTreeSet::from_iter(items);
         let mut chosen = BTreeMap::new();
         let mut passed_over = Vec::new();
         for (item, history) in histories {
             let (earlier, later) = history.split_at(history.partition_point(|b| b.time() <= records.time()));
-            let mut taken = earlier.last().copied().filter(|_| wanted.contains(item));
-
-            // An image never changes.
-            if matches!(item.kind, Kind::Records | Kind::Image) {
-                chosen.extend(taken.map(|backup| (item, backup)));
+            let of_run = if wanted.contains(item) { earlier.last().copied() } else { None };
+            let Some(of_run) = of_run else {
+                passed_over.extend(later.last().copied());
                 continue;
-            }
+            };
 
-            if let Some(of_run) = taken {
-                for newer in later.iter().rev().filter(|backup| backup.time() <= until) {
+            let mut backup = of_run;
+            // An image never changes.
+            if item.kind != Kind::Image {
+                for newer in later.iter().rev().filter(|newer| newer.time() <= until) {
                     if self.fits(newer, of_run).await.unwrap_or(false) {
-                        taken = Some(newer);
+                        backup = newer;
                         break;
                     }
                 }
+                passed_over.extend(later.last().copied().filter(|last| last.id != backup.id));
             }
-            chosen.extend(taken.map(|backup| (item, backup)));
-            passed_over
-                .extend(later.last().filter(|last| taken.is_none_or(|taken| taken.id != last.id)).copied());
+            chosen.insert(item, Choice { backup, of_run });
         }
 
-        for backup in passed_over.iter().take(NAMED_MAX) {
-            let which = format!("{} of {}", backup.id.short(), backup.snapshot.time);
-            self.report
-                .note(&format!("{} has the newer backup {which}: see `loligo backup restore`", backup.item));
-        }
-        if let Some(more) = passed_over.len().checked_sub(NAMED_MAX).filter(|more| *more > 0) {
-            self.report.note(&format!("{more} more items have newer backups: see `loligo backup list`"));
-        }
+        self.name_passed_over(passed_over, until);
         chosen
     }
 }

@@ -72,7 +72,7 @@ impl Restorer<'_> {
 
         // A volume may also be in an older backup of its former server.
         let newest = self.choose_backups(all, records, &items, until).await;
-        items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
+        items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|choice| choice.backup.time())));
 
         if !self.is_dry_run {
             if *cluster != self.cluster.fsid() {
@@ -98,10 +98,12 @@ impl Restorer<'_> {
         let mut with_disks = Vec::new();
         let mut buckets = Vec::new();
         for item in items {
-            let Some(backup) = newest.get(&item) else {
+            let Some(choice) = newest.get(&item) else {
                 self.report.leave_out(&item, "it has no backup");
                 continue;
             };
+
+            let backup = choice.backup;
             if backup.time() != records.time() {
                 self.report.note(&format!("{item} is from {}", backup.snapshot.time));
             }
@@ -114,7 +116,7 @@ impl Restorer<'_> {
                     self.missing_bucket(backup, &strangers).await.map(|saved| buckets.extend(saved)),
                 ),
                 Kind::FileSystem => note(&item, self.missing_file_system(backup).await),
-                _ => with_disks.push(*backup),
+                _ => with_disks.push(*choice),
             }
         }
         for saved in &buckets {

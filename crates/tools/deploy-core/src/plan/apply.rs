@@ -114,7 +114,13 @@ impl Planner<'_> {
         self.stewards(spec, dashboards)?;
 
         self.keep_file(spec)?;
-        self.at_monitor(Step::Health)
+        self.at_monitor(Step::Health)?;
+
+        // It comes last, since the cloud must run with what has come back.
+        if spec.restore_from.is_some() {
+            self.at_monitor(Step::CheckRestore)?;
+        }
+        Ok(())
     }
 
     /// Returns each host that serves the page, with its address.

@@ -167,6 +167,20 @@ pub fn restore_disks(store: &Described, from: &str, files: &Files) -> anyhow::Re
         .map(drop)
 }
 
+pub fn check_restore() -> anyhow::Result<()> {
+    let key = keys::INCOMPLETE_RESTORE;
+    let stored = Ceph::admin()?.query(&["config-key", "dump", key])?;
+    let stored: BTreeMap<String, String> = serde_json::from_str(&stored)?;
+    let Some(omissions) = stored.get(key) else { return Ok(()) };
+
+    let omissions: Vec<String> = serde_json::from_str(omissions)?;
+    anyhow::bail!(
+        "the cluster runs, but the restore is incomplete:\n  {}\n\
+         To do without these, run `ceph config-key rm {key}`",
+        omissions.join("\n  ")
+    )
+}
+
 /// Makes the member's folder, whole or not at all.
 pub fn restore_cloud(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
     let file = entries(store, files)?;
