@@ -2,6 +2,7 @@
 //!
 //! Every call may be repeated after a crash or a timeout. None needs a running gateway.
 
+use crate::mark;
 use crate::peers::{self, Reply};
 use crate::records::{Export, ImageRef, Instance, Invalid, Iqn, Login, check_serial};
 use crate::store::{Change, Store, encode, key};
@@ -68,6 +69,33 @@ impl<R: Rados> Exports<R> {
     /// Exports the image `name` of `pool`, which is in the same cluster. Nobody can use it before it has a
     /// login. `serial` must be unique in the world, as a UUID is.
     pub async fn add(&self, iqn: &Iqn, pool: &Pool<R>, name: &str, serial: &str) -> Result<(), ExportError> {
+        let export = Self::describe(iqn, pool, name, serial).await?;
+        self.insert(&export).await
+    }
+
+    /// The same, but the image gets its [`mark`] first. So an interruption leaves no unprotected export.
+    pub async fn add_marked(
+        &self,
+        iqn: &Iqn,
+        pool: &Pool<R>,
+        name: &str,
+        serial: &str,
+    ) -> Result<(), ExportError> {
+        let export = Self::describe(iqn, pool, name, serial).await?;
+        self.is_added(&export).await?;
+        mark::set(&pool.rados, &export).await.map_err(|e| ExportError::Image(name.to_owned(), e))?;
+
+        let inserted = self.insert(&export).await;
+        // Another command has taken the IQN meanwhile.
+        if matches!(inserted, Err(ExportError::ExportExists(_)))
+            && self.store.value(key::image(&export.image)).await?.is_none()
+        {
+            mark::clear(&pool.rados, &export).await.map_err(|e| ExportError::Image(name.to_owned(), e))?;
+        }
+        inserted
+    }
+
+    async fn describe(iqn: &Iqn, pool: &Pool<R>, name: &str, serial: &str) -> Result<Export, ExportError> {
         check_serial(serial)?;
         let id = rbd_core::directory::id_of(pool, name).await;
         let image = ImageRef {
@@ -76,28 +104,38 @@ impl<R: Rados> Exports<R> {
             id: id.map_err(|e| ExportError::Image(name.to_owned(), e))?,
             name: name.to_owned(),
         };
+        Ok(Export { iqn: iqn.clone(), image, serial: serial.to_owned(), logins: [].into() })
+    }
 
-        let export_key = key::export(iqn);
-        let image_key = key::image(&image);
-        let export = Export { iqn: iqn.clone(), image, serial: serial.to_owned(), logins: [].into() };
-        loop {
-            if let Some(old) = self.get(iqn).await? {
-                let is_same = key::image(&old.image) == image_key && old.serial == serial;
-                return if is_same { Ok(()) } else { Err(ExportError::ExportExists(iqn.clone())) };
-            }
-            if let Some(other) = self.store.value(image_key.clone()).await?.filter(|o| o != iqn.as_str()) {
-                return Err(ExportError::ImageExported(String::from_utf8_lossy(&other).into_owned()));
-            }
+    /// Whether this export exists already. An error if another has its IQN or its image.
+    async fn is_added(&self, export: &Export) -> Result<bool, ExportError> {
+        let iqn = &export.iqn;
+        let image_key = key::image(&export.image);
+        if let Some(old) = self.get(iqn).await? {
+            let is_same = key::image(&old.image) == image_key && old.serial == export.serial;
+            return if is_same { Ok(true) } else { Err(ExportError::ExportExists(iqn.clone())) };
+        }
 
+        match self.store.value(image_key).await?.filter(|other| other != iqn.as_str()) {
+            Some(other) => Err(ExportError::ImageExported(String::from_utf8_lossy(&other).into_owned())),
+            None => Ok(false),
+        }
+    }
+
+    async fn insert(&self, export: &Export) -> Result<(), ExportError> {
+        let export_key = key::export(&export.iqn);
+        let image_key = key::image(&export.image);
+        while !self.is_added(export).await? {
             let change = Change::new()
                 .expect(&export_key, b"")
                 .expect(&image_key, b"")
-                .set(export_key.clone(), encode(&export))
-                .set(image_key.clone(), iqn.to_string().into());
+                .set(export_key.clone(), encode(export))
+                .set(image_key.clone(), export.iqn.to_string().into());
             if self.store.commit(change).await? {
-                return Ok(());
+                break;
             }
         }
+        Ok(())
     }
 
     /// Removes an export with its logins and reservations; false if there was none. When it returns, no

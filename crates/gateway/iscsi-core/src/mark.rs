@@ -1,6 +1,6 @@
 //! The mark by which an image shows that it is exported, also to those who may not read the pool of exports.
 //!
-//! It is an xattr of the image's header, so no clone or copy inherits it. It is set after the export is
+//! It is an xattr of the image's header, so no clone or copy inherits it. It is set before the export is
 //! added, and cleared before that is removed. The cloud's exports have none, since its records show them.
 //! A [hold](holders::hold) comes and goes with it.
 

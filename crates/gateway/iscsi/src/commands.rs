@@ -66,13 +66,7 @@ async fn add_export(
     let serial = serial.or(exports.get(iqn).await?.map(|export| export.serial));
     let serial =
         serial.unwrap_or_else(|| format!("{:016x}{:016x}", System::random_u64(), System::random_u64()));
-    exports.add(iqn, &pool.in_namespace(namespace.to_owned()), name, &serial).await?;
-
-    let export = exports.get(iqn).await?.with_context(|| format!("{iqn} was removed meanwhile"))?;
-    if let Err(e) = mark::set(&pool.rados, &export).await {
-        say::aside(&format!("{image} is exported, but a restore may not notice that: cannot mark it: {e}"));
-    }
-    Ok(())
+    Ok(exports.add_marked(iqn, &pool.in_namespace(namespace.to_owned()), name, &serial).await?)
 }
 
 async fn remove_export(rados: &Local, exports: &Exports<Local>, iqn: &Iqn) -> anyhow::Result<()> {
