@@ -5,7 +5,7 @@ use crate::record::RecordKeeper;
 use anyhow::{Context, ensure};
 use host_state::{DesiredHostState, Server, Storage};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::rc::Rc;
 use tokio::sync::Mutex;
@@ -17,9 +17,8 @@ pub struct CephAddresses {
     /// No guest is real, so none has an address.
     is_fake: bool,
     committed: RefCell<Option<BTreeSet<IpAddr>>>,
-    /// The address at which each cluster's monitors have last seen a login, by the cluster's FSID. The
-    /// cloud's own cluster has no FSID here.
-    seen: RefCell<BTreeMap<Option<String>, IpAddr>>,
+    /// The addresses at which monitors have seen the host.
+    seen: RefCell<BTreeSet<IpAddr>>,
     /// A report may replace the cloud's whole set, so only one is on its way.
     posting: Mutex<()>,
 }
@@ -50,34 +49,28 @@ impl CephAddresses {
         self.committed.borrow().as_ref().is_some_and(|all| all.contains(&address))
     }
 
-    /// True if the monitors have seen the host at an address that the cloud lacks.
+    /// True if the agent's own client has an address that the cloud lacks.
     pub fn is_outdated(&self) -> bool {
         let has_reported = self.committed.borrow().is_some();
         has_reported && self.record.address().is_some_and(|seen| !self.is_committed(seen))
     }
 
-    /// True if the cloud has the address at which its own cluster sees the host.
-    pub fn covers_own_cluster(&self) -> bool {
-        let seen = self.record.address().or_else(|| self.seen.borrow().get(&None).copied());
-        seen.is_some_and(|seen| self.is_committed(seen))
-    }
-
-    /// Reports the address at which a cluster's monitors have seen a login. Behind NAT, that is none of the
-    /// host's own.
-    pub async fn report_seen(&self, cluster: Option<String>, address: IpAddr) -> anyhow::Result<()> {
-        self.seen.borrow_mut().insert(cluster, address);
-        if self.is_committed(address) {
-            return Ok(());
+    /// Reports the addresses at which monitors see the host. Behind NAT, these are not the host's own.
+    pub async fn report_seen(&self, addresses: BTreeSet<IpAddr>) -> anyhow::Result<()> {
+        if !addresses.iter().all(|address| self.is_committed(*address)) {
+            let _turn = self.posting.lock().await;
+            let committed = self.committed.borrow().clone().unwrap_or_default();
+            self.post(&committed | &addresses).await?;
         }
 
-        let _turn = self.posting.lock().await;
-        let committed = self.committed.borrow().clone();
-        self.post(committed.unwrap_or_default()).await
+        // Only now, so that addresses which the cloud refuses do not fail all later reports.
+        self.seen.borrow_mut().extend(addresses);
+        Ok(())
     }
 
     /// Reports these addresses, and all that were seen. The caller holds [`CephAddresses::posting`].
     async fn post(&self, mut addresses: BTreeSet<IpAddr>) -> anyhow::Result<()> {
-        addresses.extend(self.seen.borrow().values());
+        addresses.extend(self.seen.borrow().iter());
 
         let is_stored = self.cloud.post_ceph_addresses(&addresses).await;
         if is_stored.context("the host's Ceph addresses were not reported")? {
@@ -93,7 +86,7 @@ impl CephAddresses {
             self.record.follow(storage).await;
         }
 
-        // A Ceph client keeps the address at which its first monitor has seen it.
+        // A Ceph client keeps the address of its connection to the first monitor that answers.
         let addresses: BTreeSet<IpAddr> = match &desired.storage {
             _ if self.is_fake => BTreeSet::new(),
             Some(Storage { monitors, .. }) if !monitors.is_empty() => {

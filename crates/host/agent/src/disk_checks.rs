@@ -2,13 +2,14 @@
 //! or a live migration.
 //!
 //! - The image is the volume's own. The name of an imported or managed volume may have gone to another image.
-//! - The cloud has the address at which the image's cluster sees this host. A fence by address would
-//!   otherwise miss a guest behind NAT.
+//! - If the guest loads Ceph's librbd, the cloud has the address at which the image's cluster sees this host.
+//!   A fence by address would otherwise miss it behind NAT. Our librbd goes by the host's own address.
 //!
-//! The agent logs in as the guest will, so neither check needs the cloud unless the address is new.
+//! Neither check needs the cloud unless the address is new.
 
 use crate::addresses::CephAddresses;
-use crate::{guest_login, record};
+use crate::{guest_login, seen_address};
+use agent_core::Storage;
 use anyhow::{Context, bail};
 use futures_util::future::try_join_all;
 use host_state::source::DiskSource;
@@ -25,7 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-/// For the login and the reads together.
+/// For all checks of one image.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A command that has waited for the checks, and their result.
@@ -55,6 +56,7 @@ struct Checker {
     ceph_conf: PathBuf,
     own_monitors: Vec<(String, u16)>,
     addresses: Rc<CephAddresses>,
+    guests_use_cephs_librbd: bool,
 }
 
 pub struct DiskChecks {
@@ -66,12 +68,6 @@ pub struct DiskChecks {
     /// Why each attach was refused, while libvirt is asked whether the guest has that disk already.
     refused_attaches: BTreeMap<Ticket, Fault>,
     tasks: JoinSet<Option<Checked>>,
-}
-
-/// The FSID of a disk's cluster, unless that is the cloud's own.
-fn other_cluster(source: Option<&DiskSource>) -> Option<String> {
-    let DiskSource::Rbd(rbd) = source? else { return None };
-    Some(rbd.cluster.as_ref()?.fsid.clone())
 }
 
 async fn check_tag(client: Local, image: &str, volume: &str) -> anyhow::Result<()> {
@@ -100,19 +96,25 @@ impl Checker {
             return false;
         }
 
-        disk.volume_tag.is_some()
-            || other_cluster(disk.source.as_ref()).is_some()
-            || !self.addresses.covers_own_cluster()
+        disk.volume_tag.is_some() || self.guests_use_cephs_librbd
+    }
+
+    fn monitors<'a>(&'a self, source: Option<&'a DiskSource>) -> &'a [(String, u16)] {
+        match source.map(DiskSource::monitors) {
+            None | Some([]) => &self.own_monitors,
+            Some(monitors) => monitors,
+        }
     }
 
     async fn check(&self, image: &Image) -> anyhow::Result<()> {
         let source = image.source.as_ref();
         let check = async {
-            let client = guest_login::connect(&self.ceph_conf, &self.own_monitors, source).await?;
-            if let Some(address) = record::address_of(&client) {
-                self.addresses.report_seen(other_cluster(source), address).await?;
+            if self.guests_use_cephs_librbd {
+                let seen = seen_address::ask_all(self.monitors(source)).await?;
+                self.addresses.report_seen(seen).await?;
             }
             if let Some(volume) = &image.volume_tag {
+                let client = guest_login::connect(&self.ceph_conf, &self.own_monitors, source).await?;
                 check_tag(client, &image.name, volume).await?;
             }
             anyhow::Ok(())
@@ -124,9 +126,13 @@ impl Checker {
 }
 
 impl DiskChecks {
-    pub fn new(ceph_conf: Option<PathBuf>, addresses: Rc<CephAddresses>) -> DiskChecks {
+    pub fn new(ceph_conf: Option<PathBuf>, storage: &Storage, addresses: Rc<CephAddresses>) -> DiskChecks {
+        let guests_use_cephs_librbd = storage.client_lib.is_none();
+        let checker =
+            |ceph_conf| Checker { ceph_conf, own_monitors: Vec::new(), addresses, guests_use_cephs_librbd };
+
         DiskChecks {
-            checker: ceph_conf.map(|ceph_conf| Checker { ceph_conf, own_monitors: Vec::new(), addresses }),
+            checker: ceph_conf.map(checker),
             disks: BTreeMap::new(),
             copies: BTreeSet::new(),
             refused_attaches: BTreeMap::new(),
@@ -151,7 +157,7 @@ impl DiskChecks {
         let checked = std::mem::take(&mut self.copies);
         for copy in self.disks.values().flatten().filter_map(|disk| disk.copy.as_ref()) {
             self.copies.insert(copy.image.clone());
-            if checked.contains(&copy.image) || other_cluster(copy.source.as_ref()).is_none() {
+            if checked.contains(&copy.image) {
                 continue;
             }
 

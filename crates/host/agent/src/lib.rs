@@ -35,6 +35,7 @@ mod run;
 mod run_records;
 mod saved_memory;
 mod secure_boot;
+mod seen_address;
 mod serial;
 mod state_file;
 mod superseded;

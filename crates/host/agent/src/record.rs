@@ -1,6 +1,6 @@
 //! [`RecordKeeper`]: the agent's own client of the storage. It renews the host's [`record`], and learns there
-//! what the cloud cannot say: that the host is fenced, that the cloud is superseded, at which address the
-//! monitors see the host, and whether they know identities of hosts.
+//! what the cloud cannot say: that the host is fenced, that the cloud is superseded, and whether the
+//! monitors know identities of hosts.
 
 use crate::cloud::Cloud;
 use crate::isolation::Isolation;
@@ -58,8 +58,7 @@ pub struct RecordKeeper {
     reports_fence: Cell<bool>,
 }
 
-/// A client's address as the monitors see it.
-pub fn address_of(client: &Local) -> Option<IpAddr> {
+fn address_of(client: &Local) -> Option<IpAddr> {
     client.addrs().0.iter().find_map(|addr| Some(addr.sock?.ip())).filter(|ip| !ip.is_unspecified())
 }
 
@@ -127,7 +126,7 @@ impl RecordKeeper {
         }
     }
 
-    /// The host's address as the monitors see it, which NAT may have changed.
+    /// The address by which its client names itself: that of its connection to the first monitor.
     pub fn address(&self) -> Option<IpAddr> {
         address_of(self.client.borrow().as_ref()?)
     }

@@ -395,7 +395,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         agent: Agent::new(storage.clone()).with_records(run_records.servers(), System::random_u64()),
         run_records,
         start_orders: StateFile::load(folder.start_orders()),
-        disk_checks: DiskChecks::new(guests_conf, addresses.clone()),
+        disk_checks: DiskChecks::new(guests_conf, &storage, addresses.clone()),
         hypervisor: libvirt.map_or_else(HypervisorDriver::fake, HypervisorDriver::libvirt),
         folder: folder.clone(),
         storage,
