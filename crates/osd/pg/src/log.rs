@@ -130,6 +130,9 @@ pub struct PastAnswer {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PgLog {
     entries: VecDeque<LogEntry>,
+    /// The hash of each entry's object. Every request for an absent object searches the log, and these fill a
+    /// few cache lines where the entries fill hundreds.
+    hashes: VecDeque<u32>,
     tail: EVersion,
     dups: VecDeque<LogDup>,
     requests: RequestIndex,
@@ -211,19 +214,24 @@ impl PgLog {
         v == self.tail || self.get(v).is_some()
     }
 
-    /// Version of the newest entry that changed `oid`. It walks the log.
+    /// Version of the newest entry that changed `oid`.
     pub fn newest_of(&self, oid: &HObject) -> Option<EVersion> {
         self.last_change_of(oid).map(|e| e.version)
     }
 
-    /// True if the last change of `oid` came after `epoch`, and left it in existence. It walks the log.
+    /// True if the last change of `oid` came after `epoch`, and left it in existence.
     pub(crate) fn has_written_after(&self, oid: &HObject, epoch: Epoch) -> bool {
         self.last_change_of(oid).is_some_and(|e| !e.is_delete() && e.version.epoch > epoch)
     }
 
     fn last_change_of(&self, oid: &HObject) -> Option<&LogEntry> {
-        // The hash rules out nearly every entry without a look at its name.
-        self.entries.iter().rev().find(|e| e.oid.hash == oid.hash && e.changes_object() && e.oid == *oid)
+        if !self.hashes.contains(&oid.hash) {
+            return None;
+        }
+
+        let mut candidates = self.hashes.iter().zip(&self.entries).rev();
+        let found = candidates.find(|(hash, e)| **hash == oid.hash && e.changes_object() && e.oid == *oid);
+        found.map(|(_, e)| e)
     }
 
     /// Appends an entry.
@@ -232,6 +240,7 @@ impl PgLog {
         e.oid = e.oid.owned();
         assert!(e.version > self.head(), "log entry {} behind head {}", e.version, self.head());
         e.requests().for_each(|(id, _)| self.requests.insert(&id, e.version));
+        self.hashes.push_back(e.oid.hash);
         self.entries.push_back(e);
     }
 
@@ -240,6 +249,7 @@ impl PgLog {
         let mut off = Vec::new();
         while self.entries.back().is_some_and(|e| e.version > v) {
             let e = self.entries.pop_back().expect("just seen");
+            self.hashes.pop_back();
             e.requests().for_each(|(id, _)| self.requests.remove(&id, e.version));
             off.push(e);
         }
@@ -253,10 +263,12 @@ impl PgLog {
     pub fn trim(&mut self, to: EVersion, max_dups: usize) -> (Vec<LogEntry>, Vec<LogDup>) {
         let count = self.after(to);
         let gone: Vec<LogEntry> = self.entries.drain(..count).collect();
+        self.hashes.drain(..count);
 
         // A PG that was not clean had forty times as many.
         if self.entries.capacity() > 4 * self.entries.len() + 64 {
             self.entries.shrink_to(2 * self.entries.len());
+            self.hashes.shrink_to(2 * self.entries.len());
         }
         self.tail = gone.last().map_or(self.tail, |e| e.version);
         self.dups.extend(gone.iter().flat_map(dups_of));
@@ -320,6 +332,8 @@ impl PgLog {
 
     /// Checks the invariants named at the top of this file.
     pub fn check_invariants(&self) {
+        assert!(self.entries.iter().map(|e| &e.oid.hash).eq(&self.hashes), "hashes differ from the entries");
+
         let mut last = self.tail;
         for e in &self.entries {
             assert!(e.version > last, "log out of order at {}", e.version);

@@ -50,7 +50,14 @@ impl Sim {
             }
             self.act(0);
             self.act(40);
-            (0..self.nodes.len()).for_each(|n| self.end_a_read(n));
+            for n in 0..self.nodes.len() {
+                self.end_a_read(n);
+
+                // A replica holds the change until it has the primary's map.
+                if self.nodes[n].epoch < self.newest() {
+                    self.next_map(n);
+                }
+            }
         }
         panic!("no reply for {name}:\n{}", self.dump());
     }
