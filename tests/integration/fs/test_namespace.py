@@ -4,6 +4,7 @@ import errno
 import fcntl
 import os
 import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -133,8 +134,12 @@ def test_a_key_for_one_directory_keeps_to_its_quota(cluster, mounts, name, x, y)
 
 
 def test_a_snapshot_returns_only_when_its_writers_have_heard_of_it(cluster, mounts, x, y):
-    with ThreadPoolExecutor() as pool, open(y / "file", "wb", buffering=0) as file:
-        file.write(b"before")
+    # Another process has the file open: each child of this one would close it, and so wait for the paused mount.
+    command = ["dd", f"of={y / 'file'}", "bs=100", "status=none"]
+    (y / "file").touch()
+    with ThreadPoolExecutor() as pool, subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0) as writer:
+        writer.stdin.write(b"before")
+        wait_for("the first write", lambda: (y / "file").stat().st_size, len("before"))
         with paused(mounts.clients[y.parent].pid):
             taken = pool.submit((x / ".snap/s").mkdir)
 
@@ -145,6 +150,6 @@ def test_a_snapshot_returns_only_when_its_writers_have_heard_of_it(cluster, moun
             wait_until("the MDS to wait for the writer", waits)
 
         taken.result(LIMIT_SECONDS)
-        file.write(b", after")
+        writer.stdin.write(b", after")
 
     assert (x / ".snap/s/file").read_text() == "before"

@@ -94,6 +94,11 @@ impl Store {
         self.damage.iter()
     }
 
+    /// True when the table of damage has a name of this directory.
+    pub fn has_damaged_names(&self, dir: Ino) -> bool {
+        self.damage().any(|damage| damage.kind == DamageKind::Dentry && damage.ino == dir)
+    }
+
     /// Takes an entry out of the table, so that what it names is read again. False if there is none with this
     /// id.
     pub fn forget_damage(&mut self, id: u64) -> bool {

@@ -220,7 +220,7 @@ impl Model {
 
     /// What a read that began at `since` may return.
     pub fn allowed(&self, key: Key, since: Stamp) -> Vec<u64> {
-        self.window(key, since, |_| true)
+        self.window(key, since, |change| change.fate != Fate::InDoubt || change.must_survive, |_| true)
     }
 
     /// Checks a read. A change that another client than its author has read must be durable.
@@ -246,19 +246,26 @@ impl Model {
         Ok(())
     }
 
-    /// What the snapshot that this change made may hold.
+    /// What the snapshot that this change made may hold. A writer that dies before it has flushed for the
+    /// snapshot loses those changes there, even if the present file has them.
     pub fn allowed_in_snapshot(&self, key: Key, made_by: ChangeId) -> Vec<u64> {
         let snapshot = &self.changes[made_by];
-        self.window(key, snapshot.began, |change| snapshot.completed.is_none_or(|end| change.began < end))
+        let is_early = |change: &Change| snapshot.completed.is_none_or(|end| change.began < end);
+        self.window(key, snapshot.began, |change| change.fate != Fate::InDoubt, is_early)
     }
 
-    fn window(&self, key: Key, since: Stamp, is_early: impl Fn(&Change) -> bool) -> Vec<u64> {
+    fn window(
+        &self,
+        key: Key,
+        since: Stamp,
+        is_certain: impl Fn(&Change) -> bool,
+        is_early: impl Fn(&Change) -> bool,
+    ) -> Vec<u64> {
         let mut values = Vec::new();
         for (change, value) in self.history(key).filter(|(change, _)| is_early(change)) {
             values.push(value);
             let has_ended = change.completed.is_some_and(|end| end <= since);
-            let is_certain = change.fate != Fate::InDoubt || change.must_survive;
-            if is_certain && has_ended && !change.may_leave_size {
+            if is_certain(change) && has_ended && !change.may_leave_size {
                 return values;
             }
         }

@@ -124,6 +124,7 @@ impl World {
             if let Some(linked) = nodes.iter().find(|node| has_links(&self.model, **node)) {
                 self.hot_nodes = [*linked; 3];
             }
+            pause.breach = self.find_unflushed(&nodes);
             pause.quiesced = Some((self.model.now(), nodes));
 
             let longest = *self.rng.pick(&[50 * MS, 500 * MS, 5 * SEC]);
@@ -135,6 +136,17 @@ impl World {
         } else {
             self.count("quiesce sets released");
         }
+    }
+
+    /// A quiesced tree must have every change whose call has returned.
+    fn find_unflushed(&self, nodes: &BTreeSet<Node>) -> Option<String> {
+        for (id, mount) in self.mounts.iter().filter(|(_, mount)| !mount.is_evicted) {
+            let mut inos = nodes.iter().filter_map(|node| self.inos.get(node));
+            if let Some(ino) = inos.find(|ino| mount.client.has_unflushed(**ino)) {
+                return Some(format!("client.{id} had not flushed {ino}"));
+            }
+        }
+        None
     }
 
     /// A call has succeeded. One that began before the pause may have taken effect before it, too.

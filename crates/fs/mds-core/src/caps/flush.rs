@@ -9,7 +9,7 @@ use fs_types::client::{
     CapMessageFlags, CapOp, LeaseAction, MClientCapRelease, MClientCaps, MClientLease, Release,
 };
 use fs_types::{Caps, ClientId, ClientRange, Ino, Inode};
-use mds_store::Miss;
+use mds_store::{Edit, Miss};
 use tracing::Level;
 use types::{Epoch, SnapId};
 
@@ -52,8 +52,8 @@ impl State {
         }
 
         self.adopt(ino);
-        if is_snapshot
-            && has_cap
+        if has_cap
+            && (is_snapshot || !self.missed_snapshots(message).is_empty())
             && let Err(Miss::Wait(wait)) = self.store.load_version_after(ino, message.snap_follows)
         {
             return Err(Blocked::Store(wait));
@@ -145,6 +145,20 @@ impl State {
         self.caps.want(ino, client, Some(issue_seq), wanted);
     }
 
+    /// The snapshots that a flush's client had not heard of, and that no longer see the file's present
+    /// version. The flush may be acknowledged before that news arrives, and then no other one follows.
+    fn missed_snapshots(&self, flush: &MClientCaps) -> Vec<SnapId> {
+        let follows = flush.snap_follows;
+        let Some(node) = self.store.node(flush.ino) else { return Vec::new() };
+        if flush.dirty.is_empty() || follows == SnapId(0) || node.first().0 <= follows.0.saturating_add(1) {
+            return Vec::new();
+        }
+
+        let mut snaps = self.store.snap_context(flush.ino).snaps;
+        snaps.retain(|snap| follows < *snap && *snap < node.first());
+        snaps
+    }
+
     /// Journals the changed attributes and the client's new range, as one event.
     fn apply(&mut self, client: ClientId, tid: u64, message: &MClientCaps) {
         let ino = message.ino;
@@ -176,23 +190,24 @@ impl State {
             return;
         }
 
+        let mut missed = Vec::new();
         if is_head && !dirty.is_empty() {
             self.flush_arrived(client, ino);
+            missed = self.missed_snapshots(message);
         }
 
         let mut txn = self.store.begin(if is_head { "cap update" } else { "snap flush" }, self.now);
         let follows = if dirty.is_empty() { SnapId(0) } else { message.snap_follows };
         if let Some(mut edit) = txn.edit_after(ino, follows, is_head) {
-            merge(edit.inode(), message, dirty);
+            merge_with_xattrs(&mut edit, message, dirty);
             if let Some(range) = range {
                 set_range(edit.inode(), client, range);
             }
+        }
 
-            if let Some(xattrs) = message.xattrs.as_ref().filter(|_| dirty.contains(Caps::XATTR_EXCL))
-                && message.xattr_version > edit.inode().xattr_version
-            {
-                edit.inode().xattr_version = message.xattr_version;
-                edit.set_xattrs(xattrs.clone());
+        for snap in missed {
+            if let Some(mut edit) = txn.edit_after(ino, SnapId(snap.0 - 1), false) {
+                merge_with_xattrs(&mut edit, message, dirty);
             }
         }
 
@@ -304,6 +319,17 @@ impl State {
         {
             self.waiters.wake(Blocked::Caps(message.ino));
         }
+    }
+}
+
+fn merge_with_xattrs(edit: &mut Edit<'_>, message: &MClientCaps, dirty: Caps) {
+    merge(edit.inode(), message, dirty);
+    if dirty.contains(Caps::XATTR_EXCL)
+        && let Some(xattrs) = &message.xattrs
+        && message.xattr_version > edit.inode().xattr_version
+    {
+        edit.inode().xattr_version = message.xattr_version;
+        edit.set_xattrs(xattrs.clone());
     }
 }
 

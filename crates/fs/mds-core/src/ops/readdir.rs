@@ -125,6 +125,11 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
         _ => waiting.is_none(),
     });
     to_end &= waiting.is_none();
+
+    // A listing that lacks names ends with an error, or a copy of the directory would pass for complete.
+    if frag.is_rightmost() && cx.state.store.has_damaged_names(dir) {
+        to_end = false;
+    }
     if names.is_empty() && !to_end {
         return Err(waiting.unwrap_or(Miss::Damaged).into());
     }

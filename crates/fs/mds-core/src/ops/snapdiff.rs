@@ -12,7 +12,7 @@ use crate::trace::AUTH_OF_PARENT;
 use bytes::Bytes;
 use fs_types::client::{DirStat, Lease, ListingFlags, ListingWriter, MClientRequest, SnapdiffArgs};
 use fs_types::{Caps, DirFrag, Ino};
-use mds_store::{Entry, Miss, Store};
+use mds_store::{Entry, Store};
 use std::collections::BTreeMap;
 use types::{Errno, SnapId};
 
@@ -75,9 +75,8 @@ fn prepare(
             let Some(entry) = entry else { continue };
             cx.read_snapshot(entry.ino);
 
-            // A lost inode is left out, and reported as damage.
-            if let Err(wait @ Miss::Wait(_)) = cx.state.store.lookup(dir, name, snap) {
-                miss.get_or_insert(wait);
+            if let Err(why) = cx.state.store.lookup(dir, name, snap) {
+                miss.get_or_insert(why);
             }
         }
     }
@@ -102,6 +101,7 @@ pub(super) fn snapdiff(
     let after = &request.path2.path[..];
     let (hash, from) = first_hash(&cx.state.store, dir, after, &args.listing);
     let frag = cx.state.store.load_fragment(dir, from)?;
+    refuse_if(cx.state.store.has_damaged_names(dir), Errno::EIO)?;
     cx.read(dir, Caps::NONE);
 
     let accesses = cx.footprint.accesses.len();

@@ -47,11 +47,12 @@ fn a_running_store_notices_it_in_a_directory_that_has_changed_since() {
         }
     });
 
+    let file = lab.lookup(dir, "file", HEAD).unwrap().ino;
+    lab.store.pin(file);
     lab.store.set_limits(Limits { cache_bytes: 1, ..Limits::default() });
-    lab.store.pin(dir);
     lab.idle(100);
     lab.store.set_limits(Limits::default());
-    lab.create(dir, "dirty", FileType::File);
+    lab.edit(file, |inode| inode.uid = 1);
     assert_eq!(lab.try_read(|store| store.load_fragment(dir, 0)), None);
 }
 

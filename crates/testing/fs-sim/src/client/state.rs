@@ -133,6 +133,11 @@ impl Client {
         self.inodes.values().any(|inode| inode.has_buffers)
     }
 
+    /// Whether only its cache has some change of this inode.
+    pub fn has_unflushed(&self, ino: Ino) -> bool {
+        self.inodes.get(&ino).is_some_and(|inode| inode.has_buffers || !inode.dirty.is_empty())
+    }
+
     /// Nothing waits, and all its changes are safe.
     pub fn is_idle(&self) -> bool {
         self.requests.is_empty() && self.waiting.is_empty() && self.inodes.values().all(Inode::is_clean)

@@ -18,6 +18,16 @@ fn a_file_system_keeps_its_promises_under_faults() {
 }
 
 #[test]
+fn a_listing_that_lacks_a_damaged_link_fails() {
+    assert_eq!(run(193, &Options::default()).violation, None);
+}
+
+#[test]
+fn a_flush_that_crosses_the_news_of_a_snapshot_reaches_that_snapshot() {
+    assert_eq!(run(465, &Options::default()).violation, None);
+}
+
+#[test]
 #[ignore = "the long tier's job planted/fs"]
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
