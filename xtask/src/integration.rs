@@ -59,6 +59,10 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     );
 
     packages::ensure(&packages::SHORT_TIER.concat())?;
+    if std::env::var_os("LOLIGO_LONG").is_some() {
+        packages::ensure(&["guestfish"])?;
+    }
+
     let profile = Profile::Dev.unless_chosen()?;
     Profile::Dev.build(&WITH_EXAMPLES)?;
 

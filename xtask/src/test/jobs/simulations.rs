@@ -8,8 +8,8 @@ use super::job::Job;
 const SIMULATIONS: &[(&str, &str, &str, u64, u32)] = &[
     ("sim", "osd mon client", "", 300, 150),
     ("sim-erasure", "osd mon client", " --erasure", 150, 150),
-    ("sim-cruel", "osd mon client", " --cruel", 300, 150),
-    ("sim-cruel-erasure", "osd mon client", " --cruel --erasure", 150, 180),
+    ("sim-cruel", "osd mon consensus client", " --cruel", 300, 150),
+    ("sim-cruel-erasure", "osd mon consensus client", " --cruel --erasure", 150, 180),
     ("sim-outages", "osd mon client", " --outages", 200, 100),
     ("sim-outages-erasure", "osd mon client", " --outages --erasure", 50, 100),
     ("sim-limping", "osd mon", " --limping", 100, 100),
