@@ -123,6 +123,9 @@ pub(super) async fn take_back<R: Host>(pair: &Pair<R>, progress: &impl Fn(u64, u
                 source.with_image(async |old| empty_target(pair, old, image, progress).await).await
             };
             target.with_image(with_target).await?;
+        } else {
+            // A prepare must not go on with a source that is half restored.
+            source.set_state(State::Aborting, "").await?;
         }
     }
 

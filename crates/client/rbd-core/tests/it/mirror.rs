@@ -415,7 +415,10 @@ fn bytes_that_a_growth_uncovers_reach_the_copy() {
     sites.image(0, "i", async |writer| {
         let other = Image::open(writer.pool(), "i", &Open::default()).await.unwrap();
         other.resize(4096, true, |_, _| ()).await.unwrap();
-        writer.write(8192, vec![7; 512].into()).await.unwrap();
+
+        // The late write of one of Ceph's clients, which nothing fences.
+        let late = Op::write().write_at(8192, vec![7; 512].into());
+        writer.pool().operate(names::data(&other.header().prefix, 0), late).await.unwrap();
 
         enable_as_stock(&other).await;
         other.resize(SIZE, false, |_, _| ()).await.unwrap();

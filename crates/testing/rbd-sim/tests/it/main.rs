@@ -23,3 +23,8 @@ fn a_late_pruning_leaves_a_peer_the_snapshot_that_it_has_reached() {
 fn an_abort_that_a_new_clone_has_stopped_ends_when_that_is_flattened() {
     assert_eq!(run(124_475_620_607, &Options::default()).violation, None);
 }
+
+#[test]
+fn a_prepare_does_not_go_on_after_an_abort_has_begun() {
+    assert_eq!(run(7_000_901, &Options::default()).violation, None);
+}
