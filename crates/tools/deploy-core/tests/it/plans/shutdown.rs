@@ -49,7 +49,7 @@ fn guests_stop_in_the_reverse_of_their_start_order_across_hosts() {
     }
 
     let steps = [
-        "b: stop the cloud and its agents; \n",
+        "c: stop the cloud and its agents; \n",
         "a: give web 45 s to shut down first; \n",
         "b: give db 45 s to shut down first; \n",
         "a: give the guests 45 s to shut down; b: give the guests 45 s to shut down; \n",
