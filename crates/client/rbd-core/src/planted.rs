@@ -17,8 +17,6 @@ pub enum Planted {
     SparsifyRemovesLater,
     /// A client writes again when its entry in the blocklist has ended.
     FenceIsForgotten,
-    /// The writers of an image without the exclusive lock do not register.
-    WritersAreUnknown,
 }
 
 thread_local! {

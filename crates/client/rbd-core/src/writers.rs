@@ -48,7 +48,6 @@ impl<R: Host> Image<R> {
     pub(crate) fn must_register(&self) -> bool {
         self.0.writer.registration.get() != Registration::Active
             && !self.0.header.borrow().has(feature::EXCLUSIVE_LOCK)
-            && !planted!(WritersAreUnknown)
     }
 
     /// While this handle is registered, `op` fails with EBUSY if its entry was removed.

@@ -18,14 +18,13 @@ use types::Errno;
 use types::rbd::feature;
 
 /// The safeguards that can be left out, by their names on the command line.
-pub const PLANTED: [(&str, Planted); 7] = [
+pub const PLANTED: [(&str, Planted); 6] = [
     ("snapshot-skips-trash", Planted::SnapshotSkipsTrash),
     ("clone-trusts-protection", Planted::CloneTrustsProtection),
     ("silent-group-snapshot", Planted::SilentGroupSnapshot),
     ("impatient-snapshot", Planted::ImpatientSnapshot),
     ("sparsify-removes-later", Planted::SparsifyRemovesLater),
     ("fence-is-forgotten", Planted::FenceIsForgotten),
-    ("writers-are-unknown", Planted::WritersAreUnknown),
 ];
 
 /// No action takes longer, whatever befalls its client and the others.
