@@ -63,7 +63,7 @@ pub fn mon_records() -> Vec<Vec<u8>> {
 
 pub fn mon_rejoin() -> Vec<Vec<u8>> {
     let rejoin =
-        mon_core::Rejoin::of(&mon_core::testing::World::new(0).core).expect("it has the monitors' key");
+        mon_core::Rejoin::of(mon_core::testing::World::new(0).core.view()).expect("it has the monitors' key");
     vec![denc::to_bytes(&rejoin, Features::ALL).to_vec()]
 }
 

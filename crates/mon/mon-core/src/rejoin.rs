@@ -1,8 +1,7 @@
 //! [`Rejoin`]: what a monitor needs to make a blank store, and join the others again.
 
-use crate::core::MonCore;
 use crate::mkfs::{MkfsConfig, mkfs};
-use crate::state::MonConfig;
+use crate::state::{MonConfig, View};
 use cephx::env::Env;
 use cephx::keyserver::EntityAuth;
 use cephx::proto::AuthName;
@@ -24,8 +23,8 @@ fn monitors() -> AuthName {
 }
 
 impl Rejoin {
-    pub fn of(core: &MonCore) -> Option<Rejoin> {
-        Some(Rejoin { monmap: core.monmap().clone(), key: core.auth().entity(&monitors())? })
+    pub fn of(view: &View) -> Option<Rejoin> {
+        Some(Rejoin { monmap: view.monmap().clone(), key: view.auth.entity(&monitors())? })
     }
 
     /// The keys of the blank store.

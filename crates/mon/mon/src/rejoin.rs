@@ -46,7 +46,7 @@ impl RejoinFile {
 
     /// The monitor can serve without the file, so a failure is only logged.
     pub fn follow(&mut self, core: &MonCore) {
-        let Some(rejoin) = Rejoin::of(core) else { return };
+        let Some(rejoin) = Rejoin::of(core.view()) else { return };
         let content = denc::to_bytes(&rejoin, Features::ALL);
         if content == self.written {
             return;
