@@ -209,7 +209,7 @@ fn maps_of_another_history_stop_the_osd() {
 #[test]
 fn a_jump_over_trimmed_maps_stops_the_osd_if_they_have_never_known_its_pool() {
     let with_pool = |created| {
-        let pool = PgPool { create_time: Utime::from_secs(created), ..PgPool::default() };
+        let pool = PgPool { pg_num: 1, create_time: Utime::from_secs(created), ..PgPool::default() };
         OsdMap { pool_max: 1, pools: Arc::new([(PoolId(1), Arc::new(pool))].into()), ..first_map() }
     };
     let deleted = OsdMap { pool_max: 1, ..first_map() };
