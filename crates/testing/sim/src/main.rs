@@ -29,7 +29,7 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
                  with --cruel: peered-counts-as-started, lost-osd-vouches, new-disk-vouches, gap-counts-as-idle,
                  skips-kept-maps, purges-while-unfound, waits-for-dead-stand-in, drops-held-messages,
                  shortest-shard-log-wins, trim-without-primary, trusts-any-store, ignores-map-crc,
-                 displaces-living-osd; with --outages: lease-outlasts-detector;
+                 displaces-living-osd, old-disk-vouches; with --outages: lease-outlasts-detector;
                  with --limping: limp-ignores-place
 --outages        hosts fail in whole or in part, with the default timers, and requests have a deadline
 --limping        on such hosts, an OSD limps: it must be found, and no other

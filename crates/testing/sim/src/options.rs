@@ -86,7 +86,7 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 42] = [
+    pub const ALL: [(&'static str, Inject); 43] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -114,6 +114,7 @@ impl Inject {
         ("peered-counts-as-started", Inject::Safeguard(pg::Planted::PeeredCountsAsStarted)),
         ("lost-osd-vouches", Inject::Safeguard(pg::Planted::LostOsdVouches)),
         ("new-disk-vouches", Inject::Safeguard(pg::Planted::NewDiskVouches)),
+        ("old-disk-vouches", Inject::Safeguard(pg::Planted::OldDiskVouches)),
         ("gap-counts-as-idle", Inject::Safeguard(pg::Planted::GapCountsAsIdle)),
         ("skips-kept-maps", Inject::Safeguard(pg::Planted::SkipsKeptMaps)),
         ("purges-while-unfound", Inject::Safeguard(pg::Planted::PurgesWhileUnfound)),

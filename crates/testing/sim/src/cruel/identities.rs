@@ -22,7 +22,7 @@ const CLONE_MAPS_MAX: u32 = 200;
 
 impl World {
     /// The disk as it would be if its power failed now.
-    fn copy_disk(&mut self, osd: usize) -> SimDevice {
+    pub(super) fn copy_disk(&mut self, osd: usize) -> SimDevice {
         self.osds[osd].dev.crashed(&mut Rng::new(self.cruelty.rng.next_u64()))
     }
 

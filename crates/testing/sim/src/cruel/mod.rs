@@ -15,6 +15,7 @@ mod identities;
 mod liveness;
 mod load;
 mod maps;
+mod old_disks;
 mod operator;
 mod presence;
 mod remedies;
@@ -125,6 +126,7 @@ impl World {
             Step::RackFails => self.rack_fails(),
             Step::DiskDies => self.disk_dies(osd),
             Step::DiskForgets => self.disk_forgets(osd),
+            Step::DiskGoesBack => self.disk_goes_back(osd),
             Step::AllCopiesRot => self.rot_all_acting_copies(),
             Step::ForeignDisk => self.start_on_foreign_disk(osd),
             Step::SwappedDisk => self.start_on_swapped_disk(osd),

@@ -38,7 +38,7 @@ impl World {
     }
 
     /// A command that gives up a stopped OSD's data.
-    fn order_final(&mut self, prefix: &str, osd: usize) -> bool {
+    pub(super) fn order_final(&mut self, prefix: &str, osd: usize) -> bool {
         self.order_for_osd("osd down", osd);
         self.order(format!(r#"{{"prefix":"{prefix}","id":{osd},"yes_i_really_mean_it":true}}"#))
     }

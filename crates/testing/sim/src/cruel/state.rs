@@ -24,6 +24,7 @@ pub(super) enum Step {
     RackFails,
     DiskDies,
     DiskForgets,
+    DiskGoesBack,
     AllCopiesRot,
     ManyEpochs,
     Burst,
@@ -51,7 +52,7 @@ pub(super) enum Step {
 }
 
 /// Each step with its name in the summary, and with its weight in the runs that have it.
-const STEPS: [(Step, &str, u64); 34] = [
+const STEPS: [(Step, &str, u64); 35] = [
     (Step::Crash, "osd crashed for long", 8),
     (Step::Stop, "osd stopped for long", 6),
     (Step::Hang, "osd hung", 5),
@@ -62,6 +63,7 @@ const STEPS: [(Step, &str, u64); 34] = [
     (Step::RackFails, "all acting osds failed", 6),
     (Step::DiskDies, "disk died", 4),
     (Step::DiskForgets, "disk forgot writes", 2),
+    (Step::DiskGoesBack, "disk went back", 4),
     (Step::AllCopiesRot, "all acting copies rotted", 4),
     (Step::ManyEpochs, "many epochs", 8),
     (Step::Burst, "burst of requests", 3),
@@ -153,11 +155,12 @@ pub(super) struct CopyFacts {
 impl CopyFacts {
     pub fn of(pg: &Pg) -> CopyFacts {
         let is_durable = !pg.has_pending(CommitToken(u64::MAX));
+        let has_all_changes = !pg.info().is_incomplete() && !pg.info().is_outdated;
         CopyFacts {
             pgid: pg.pgid(),
             pg_num: pg.pg_num().unwrap_or(0),
             activated: pg.info().last_epoch_started,
-            is_whole: is_durable && !pg.info().is_incomplete() && pg.missing().is_empty(),
+            is_whole: is_durable && has_all_changes && pg.missing().is_empty(),
         }
     }
 }
