@@ -240,6 +240,7 @@ expect_fail 0 "interrupted import-diff" import_diff "$T/diff" p/image
 shows image@end "$T/new"
 shows image "$T/new"
 same "$(snapshots image)" "$left end"
+same "$(our ceph osd blocklist ls 2>/dev/null | wc -l)" 1 "fences of the killed writer"
 
 say "a rollback undoes no write of another client"
 our rbd import --no-progress "$T/former" p/shared
