@@ -240,9 +240,9 @@ class Host:
         sh(f"cd {self.dir}; xfs_io -xc shutdown fs; umount root fs")
         self.mount()
 
-    def start(self, line):
-        """Starts a shell line in the working folder. Its stdout and stderr come as one."""
-        words = ["nsenter", "-t", self.pid, "-m", "-u", "-i", "-n", "-p", *ENV, "timeout", str(self.line_seconds)]
+    def start(self, line, wrapper=()):
+        """Starts a shell line in the working folder. Its stdout and stderr come as one. `wrapper` runs outside the host."""
+        words = [*wrapper, "nsenter", "-t", self.pid, "-m", "-u", "-i", "-n", "-p", *ENV, "timeout", str(self.line_seconds)]
         words += ["bash", "-ec", f"cd /root/my-cluster; {line}"]
         return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 

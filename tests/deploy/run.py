@@ -13,9 +13,10 @@ import importlib, json, os, re, subprocess, sys, time
 from pathlib import Path
 import lab
 from lab import LIBRARY, WORK, another_build, boot, prepare_libvirt, sh, shut_down, until, write
-from storagelab import APPLY, THREE, check_data, healthy, store_data, tree, write_file
+from storagelab import APPLY, THREE, check_data, cut_at_each_step, healthy, store_data, tree, write_file
 
 IS_SHORT = "--short" in sys.argv
+SHORT_CUTS = "dpkg --install|--mkfs|sfdisk.*gpt"
 
 
 def describe(admin, **hosts):
@@ -238,27 +239,7 @@ def gateways(hosts):
 
 
 def with_power_cuts(admin, victim, line, name=None):
-    """Runs a command again and again. The victim loses power at each step or program that it has not met yet."""
-    seen = set()
-    while True:
-        run, said = admin.start(line + " --verbose"), ""
-        for text in run.stdout:
-            said += text
-            # Numbers, ids and temporary names differ from run to run.
-            kind = re.sub(r"/run/\.tmp\w+|[0-9a-f-]{36}|\d+", "N", text)
-            is_chosen = not IS_SHORT or re.search("dpkg --install|--mkfs|sfdisk.*gpt", text)
-            if text.startswith(f"[{name or victim.name}]") and "ERROR" not in text and is_chosen and kind not in seen:
-                break
-        else:
-            assert run.wait() == 0, f"{line}, after {len(seen)} cuts:\n{said[-3000:]}"
-            assert seen, f"{line} has no step on {victim.name}"
-            return print(f"  {len(seen):3} cuts  {line}", flush=True)
-        seen.add(kind)
-        # The slow programs get time to be in their middle.
-        time.sleep(10 if "command: apt-get" in text else 0.25 if "dpkg" in text else 0.01)
-        victim.cut_power()
-        boot(victim)
-        run.communicate()
+    cut_at_each_step(admin, victim, f"{line} --verbose", f"[{name or victim.name}]", SHORT_CUTS if IS_SHORT else "")
 
 
 def power(hosts):

@@ -1,6 +1,9 @@
 """What the stories about storage share. `admin` is the host with the working folder."""
 
-from lab import WORK, until, write
+import re
+import time
+
+from lab import WORK, boot, until, write
 
 from harness.process import Background
 from harness.storage_hosts import POOL, Writer
@@ -57,3 +60,29 @@ def spread_over_osds(admin, size):
     admin(f"""printf '[global]\\nosd_crush_chooseleaf_type = 0\\nosd_pool_default_size = {size}\\n' >ceph.conf
         printf 'osd_pool_default_min_size = 1\\nosd_journal_size = 128\\nosd_memory_target = 256M\\n' >>ceph.conf
         ceph-deploy new {admin.name}""")
+
+
+def cut_at_each_step(admin, victim, line, prefix, chosen=""):
+    """Runs a command again and again. The victim loses power at each step or program that it has not met yet.
+
+    The lines of its steps begin with `prefix`, and match `chosen`.
+    """
+    seen = set()
+    while True:
+        run, said = admin.start(line), ""
+        for text in run.stdout:
+            said += text
+            # Numbers, ids and temporary names differ from run to run.
+            kind = re.sub(r"/run/\.tmp\w+|[0-9a-f-]{36}|\d+", "N", text)
+            if text.startswith(prefix) and "ERROR" not in text and re.search(chosen, text) and kind not in seen:
+                break
+        else:
+            assert run.wait() == 0, f"{line}, after {len(seen)} cuts:\n{said[-3000:]}"
+            assert seen, f"{line} has no step on {victim.name}"
+            return print(f"  {len(seen):3} cuts  {line}", flush=True)
+        seen.add(kind)
+        # The slow programs get time to be in their middle.
+        time.sleep(10 if "command: apt-get" in text else 0.25 if "dpkg" in text else 0.01)
+        victim.cut_power()
+        boot(victim)
+        run.communicate()

@@ -31,6 +31,8 @@ class Work:
     cut_source: Callable[[], object] | None = None
     # The whole result of what the cut leaves of the source, if a command can take that.
     whole_after_cut: object = None
+    # The long form draws so many points. A slow command has fewer.
+    most_points: int = 40
 
 
 class Point(NamedTuple):

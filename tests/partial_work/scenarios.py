@@ -1,4 +1,7 @@
-"""For each command that makes or copies something: a source, the command line, and how to read the result."""
+"""For each command that makes or copies something: a source, the command line, and how to read the result.
+
+Those of mirroring, S3 and the cloud have files of their own.
+"""
 
 import hashlib
 import itertools
@@ -6,15 +9,17 @@ import json
 import os
 import random
 from collections.abc import Callable
+from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
+from unittest import mock
 
 import rados
 import rbd
 
 from harness.backups import Store
-from harness.built import LOLIGO
+from harness.built import GUEST_KERNEL, LOLIGO
 from harness.cluster import loligo
-from harness.process import Word, arguments, attempt, run_bytes, succeeds
+from harness.process import Word, arguments, attempt, everything_printed, run, run_bytes, succeeds
 from partial_work.interruption import Work
 
 KIB = 1 << 10
@@ -23,6 +28,8 @@ MIB = 1 << 20
 PIECE = 64 * KIB
 PIECES = ["-b", PIECE]
 QUIET = "--no-progress"
+# For a command whose second run waits until the lock of the killed one can be broken.
+POINTS_WITH_LOCK = 12
 
 # No byte is zero, so that no hole passes for data.
 DATA = random.Random(1).randbytes(16 * PIECE).replace(b"\0", b"\1")
@@ -39,6 +46,25 @@ def file_content(path: str) -> str | None:
     return digest(Path(path).read_bytes()) if Path(path).exists() else None
 
 
+def remove_packs(store: Store) -> None:
+    for pack in store.packs():
+        pack.unlink()
+
+
+def libguestfs() -> AbstractContextManager[object]:
+    """The environment in which it boots the tests' kernel."""
+    [modules] = GUEST_KERNEL.glob("lib/modules/*")
+    # supermin copies the attributes of this folder.
+    Path("/lib/modules").mkdir(exist_ok=True)
+    return mock.patch.dict(
+        os.environ,
+        SUPERMIN_KERNEL=str(GUEST_KERNEL / f"boot/vmlinuz-{modules.name}"),
+        SUPERMIN_MODULES=str(modules),
+        LIBGUESTFS_BACKEND_SETTINGS="force_tcg",
+        LIBGUESTFS_CACHEDIR="/var/tmp",
+    )
+
+
 class Site:
     """A cluster's folder, and a pool on it. Stock's libraries make the sources, and read the results."""
 
@@ -48,12 +74,15 @@ class Site:
         self.pool = ioctx.name
         self.rados = f"rados -p {self.pool}"
         self.numbers = itertools.count()
-        # Commands that take back what the scenarios have added outside the pool.
-        self.cleanups: list[list[Word]] = []
+        # They take back what the scenarios have added outside the pool.
+        self.cleanups = ExitStack()
+
+    def undo_by(self, *words: Word) -> None:
+        """The command may fail, because an interrupted run leaves less to undo."""
+        self.cleanups.callback(attempt, LOLIGO, *arguments(*words))
 
     def clean_up(self) -> None:
-        while self.cleanups:
-            attempt(LOLIGO, *arguments(*self.cleanups.pop()))
+        self.cleanups.close()
 
     def name(self) -> str:
         return f"n{next(self.numbers):04}"
@@ -112,11 +141,15 @@ class Site:
 
 Scenario = Callable[[Site], Work]
 SCENARIOS: dict[str, list[Scenario]] = {}
+# CI's sample, which must stay under a minute of CPU. The long form runs all.
+IN_CI: set[Scenario] = set()
 
 
-def of(command: str) -> Callable[[Scenario], Scenario]:
+def of(command: str, in_ci: bool = False) -> Callable[[Scenario], Scenario]:
     def register(scenario: Scenario) -> Scenario:
         SCENARIOS.setdefault(command, []).append(scenario)
+        if in_ci:
+            IN_CI.add(scenario)
         return scenario
 
     return register
@@ -135,12 +168,12 @@ def into_file(site: Site, *words: Word, cut_source: Callable[[], object] | None 
     return Work([*words, target], lambda: file_content(target), file_content(expected), cut_source)
 
 
-@of("ceph")
+@of("ceph", in_ci=True)
 def ceph_output_file(site: Site) -> Work:
     return into_file(site, "ceph mon getmap -o")
 
 
-@of("rados get")
+@of("rados get", in_ci=True)
 def rados_get(site: Site) -> Work:
     source = site.object()
     target = site.name()
@@ -148,7 +181,7 @@ def rados_get(site: Site) -> Work:
     return Work(command, lambda: file_content(target), digest(DATA), lambda: site.ioctx.write_full(source, OTHER), digest(OTHER))
 
 
-@of("rados get")
+@of("rados get", in_ci=True)
 def rados_get_over_a_file(site: Site) -> Work:
     source = site.object()
     target = site.file(OTHER)
@@ -156,21 +189,21 @@ def rados_get_over_a_file(site: Site) -> Work:
     return Work(command, lambda: file_content(target), digest(DATA), lambda: site.ioctx.remove_object(source))
 
 
-@of("rados put")
+@of("rados put", in_ci=True)
 def rados_put(site: Site) -> Work:
     source = site.file()
     target = site.name()
     return from_file([site.rados, *PIECES, "put", target, source], source, lambda: site.object_content(target))
 
 
-@of("rados put")
+@of("rados put", in_ci=True)
 def rados_put_over_an_object(site: Site) -> Work:
     source = site.file()
     target = site.object(OTHER)
     return from_file([site.rados, *PIECES, "put", target, source], source, lambda: site.object_content(target))
 
 
-@of("rados append")
+@of("rados append", in_ci=True)
 def rados_append(site: Site) -> Work:
     source = site.file()
     target = site.object(OTHER)
@@ -217,7 +250,7 @@ def rados_export(site: Site) -> Work:
     return work
 
 
-@of("rados import")
+@of("rados import", in_ci=True)
 def rados_import(site: Site) -> Work:
     site.ioctx.write_full("only", DATA)
     source = site.name()
@@ -228,13 +261,13 @@ def rados_import(site: Site) -> Work:
     return Work(command, lambda: site.object_content("only"), digest(DATA), lambda: os.truncate(source, CUT))
 
 
-@of("rbd create")
+@of("rbd create", in_ci=True)
 def rbd_create(site: Site) -> Work:
     target = site.name()
     return Work(["rbd create --size 1M", site.spec(target)], lambda: site.image_content(target), digest(bytes(MIB)))
 
 
-@of("rbd import")
+@of("rbd import", in_ci=True)
 def rbd_import(site: Site) -> Work:
     source = site.file()
     target = site.name()
@@ -252,7 +285,7 @@ def rbd_import_with_snapshots(site: Site) -> Work:
     return Work(command, lambda: site.image_and_snapshot(target), (digest(DATA),) * 2, lambda: os.truncate(source, CUT))
 
 
-@of("rbd copy")
+@of("rbd copy", in_ci=True)
 def rbd_copy(site: Site) -> Work:
     source = site.image()
     target = site.name()
@@ -339,7 +372,44 @@ def rbd_group_snap_create(site: Site) -> Work:
     return Work(["rbd group snap create", site.spec(f"{group}@new")], complete_snapshots, ["new"])
 
 
-@of("rbd export")
+@of("rbd object-map rebuild")
+def rbd_object_map_rebuild(site: Site) -> Work:
+    image = site.image()
+    loligo("rbd feature disable", site.spec(image), "fast-diff", "object-map")
+    loligo("rbd feature enable", site.spec(image), "object-map", "fast-diff")
+
+    def mapped_bytes() -> int | None:
+        """Nobody reads a map that is marked as invalid."""
+        lengths = []
+        with rbd.Image(site.ioctx, image, read_only=True) as opened:
+            if opened.flags() & rbd.RBD_FLAG_OBJECT_MAP_INVALID:
+                return None
+            opened.diff_iterate(0, len(DATA), None, lambda _offset, length, _exists: lengths.append(length), whole_object=True)
+        return sum(lengths)
+
+    return Work(["rbd object-map rebuild", QUIET, site.spec(image)], mapped_bytes, len(DATA), most_points=POINTS_WITH_LOCK)
+
+
+@of("iscsi export add")
+def iscsi_export_add(site: Site) -> Work:
+    image = site.image(DATA[:PIECE])
+    iqn = f"iqn.2025-01.com.example:{image}"
+    pool = ["--exports-pool", site.pool]
+
+    def state() -> str | None:
+        if iqn not in loligo("iscsi export list", *pool).split():
+            return None
+        try:
+            rbd.RBD().trash_move(site.ioctx, image, 0)
+        except rbd.Error:
+            is_marked = "exported" in everything_printed(attempt(LOLIGO, "rbd", "snap", "rollback", site.spec(f"{image}@s")))
+            return "protected" if is_marked else "unmarked"
+        return "unprotected"
+
+    return Work(["iscsi export add", iqn, site.spec(image), *pool], state, "protected")
+
+
+@of("rbd export", in_ci=True)
 def rbd_export(site: Site) -> Work:
     source = site.image()
     return into_file(site, "rbd export", QUIET, site.spec(f"{source}@s"), cut_source=site.snapshot_removal(source))
@@ -373,7 +443,7 @@ def rbd_import_diff(site: Site) -> Work:
     return Work(command, lambda: site.image_content(target, "s"), digest(DATA), lambda: os.truncate(source, CUT))
 
 
-@of("backup store add")
+@of("backup store add", in_ci=True)
 def backup_store_add(site: Site) -> Work:
     store = site.store()
     name = site.name()
@@ -383,7 +453,7 @@ def backup_store_add(site: Site) -> Work:
             return None
         return json.loads(loligo("backup list --json --store", name))
 
-    site.cleanups.append(["backup store remove", name])
+    site.undo_by("backup store remove", name)
     return Work(["backup store add", name, *store.flags], backups, [])
 
 
@@ -404,13 +474,64 @@ def backup_restore(site: Site) -> Work:
     store = site.ready_store()
     store.backup("create", f"rbd:{site.spec(site.image())}")
 
-    def remove_packs() -> None:
-        for pack in store.packs():
-            pack.unlink()
-
     target = site.name()
     command = ["backup restore", store.newest(), "--to", site.spec(target), *store.flags]
-    return Work(command, lambda: site.image_content(target), digest(DATA), remove_packs)
+    return Work(command, lambda: site.image_content(target), digest(DATA), lambda: remove_packs(store))
+
+
+@of("backup files get")
+def backup_files_get(site: Site) -> Work:
+    root = Path(site.name())
+    root.mkdir()
+    (root / "file").write_bytes(DATA)
+    disk = site.name()
+    run("mkfs.ext4 -q -d", root, disk, "8M")
+
+    store = site.ready_store()
+    store.backup("create", f"rbd:{site.spec(site.image(Path(disk).read_bytes()))}")
+    site.cleanups.enter_context(libguestfs())
+
+    target = site.name()
+    command = ["backup files get", store.newest(), "/file", "--output", target, *store.flags]
+    # Each run boots an emulated machine.
+    return Work(command, lambda: file_content(target), digest(DATA), lambda: remove_packs(store), most_points=2)
+
+
+@of("mon import-keys")
+def mon_import_keys(site: Site) -> Work:
+    """Each key is a result of its own."""
+    prefix = f"{site.pool}/{site.name()}/"
+    keys = {f"{prefix}{number}": digest(DATA[:number]) for number in range(3)}
+    source = site.file(json.dumps(keys).encode())
+    for key in keys:
+        site.undo_by("ceph config-key rm", key)
+
+    def are_all_set() -> bool:
+        found = json.loads(loligo("ceph config-key dump", prefix))
+        assert found.items() <= keys.items(), "a key has a wrong value"
+        return found == keys
+
+    return Work(["mon import-keys", source], are_all_set, True, lambda: os.truncate(source, Path(source).stat().st_size // 2))
+
+
+@of("man-pages")
+def man_pages(site: Site) -> Work:
+    """Each page is a result of its own."""
+
+    def pages_in(folder: str) -> dict[str, str | None]:
+        return {page.name: file_content(str(page)) for page in Path(folder).glob("*.1")}
+
+    if not Path("pages").exists():
+        loligo("man-pages pages")
+    expected = pages_in("pages")
+    target = site.name()
+
+    def are_all_written() -> bool:
+        found = pages_in(target)
+        assert found.items() <= expected.items(), "a page is partial"
+        return found == expected
+
+    return Work(["man-pages", target], are_all_written, True, most_points=10)
 
 
 @of("support-bundle")
@@ -425,7 +546,7 @@ def support_bundle(site: Site) -> Work:
     return Work(["support-bundle", target], state, "whole")
 
 
-@of("cloud backup")
+@of("cloud backup", in_ci=True)
 def cloud_backup(site: Site) -> Work:
     target = site.name()
 
@@ -442,7 +563,7 @@ def up(site: Site) -> Work:
     """A cluster has no moment at which it gets its name. What counts is that a second run completes it."""
     site.clean_up()
     folder = Path(site.name()).absolute()
-    site.cleanups.append(["down --dir", folder])
+    site.undo_by("down --dir", folder)
 
     def runs() -> bool:
         return (folder / "run/osd.0.pid").exists() and succeeds(LOLIGO, "status", "--dir", folder)
