@@ -20,7 +20,7 @@ impl Daemon {
     /// The one entry: takes an event, and appends what must be done, in order.
     pub fn handle(&mut self, now: Utime, event: Event, out: &mut Vec<Effect>) {
         if self.has_ended {
-            return;
+            return self.await_exit(now, event, out);
         }
 
         if now < self.now {
@@ -73,6 +73,22 @@ impl Daemon {
         }
 
         self.perform_rank_effects(out);
+    }
+
+    fn await_exit(&mut self, now: Utime, event: Event, out: &mut Vec<Effect>) {
+        let Some((exit, due)) = self.delayed_exit.take() else { return };
+        if let Event::Command(id, _) = &event {
+            let refusal = command::fail(Errno::EAGAIN, "it has reached no OSD, and waits to start again");
+            out.push(Effect::CommandReply(*id, refusal));
+        }
+
+        if matches!(event, Event::Shutdown) {
+            out.push(Effect::Exit(Exit::Stopped));
+        } else if now >= due || now < self.now {
+            out.push(Effect::Exit(exit));
+        } else {
+            self.delayed_exit = Some((exit, due));
+        }
     }
 
     fn client_event(&mut self, event: RankEvent) {

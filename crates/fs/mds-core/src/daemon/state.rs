@@ -11,8 +11,13 @@ use rados_core::AskId;
 use rng::Rng;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 use types::mdsmap::{MdsInfo, MdsMap, state};
 use types::{EntityAddr, Epoch, Utime};
+
+/// A daemon that has given way stays out of the map for so long. The monitors prefer the newest standby, so
+/// two daemons that reach no OSD would otherwise take turns for ever.
+const RESPAWN_DELAY: Duration = Duration::from_secs(180);
 
 /// One incarnation of an MDS process: from its login until it stops or respawns.
 pub struct Daemon {
@@ -60,6 +65,8 @@ pub struct Daemon {
     /// How the daemon ends, and when at the latest. The rank hears of nothing more.
     pub(super) ending: Option<(Exit, Utime)>,
     pub(super) has_ended: bool,
+    /// It has ended, and tells its shell so at this time.
+    pub(super) delayed_exit: Option<(Exit, Utime)>,
 }
 
 impl Daemon {
@@ -94,6 +101,7 @@ impl Daemon {
             log_window: (Utime::ZERO, 0),
             ending: None,
             has_ended: false,
+            delayed_exit: None,
         }
     }
 
@@ -132,8 +140,15 @@ impl Daemon {
 
     /// A daemon that was leaving anyway ends as it meant to.
     pub(super) fn exit(&mut self, exit: Exit, out: &mut Vec<Effect>) {
-        if !std::mem::replace(&mut self.has_ended, true) {
-            out.push(Effect::Exit(self.ending.take().map_or(exit, |(meant, _)| meant)));
+        if std::mem::replace(&mut self.has_ended, true) {
+            return;
+        }
+
+        let exit = self.ending.take().map_or(exit, |(meant, _)| meant);
+        if self.is_giving_way && matches!(exit, Exit::Respawn(_)) {
+            self.delayed_exit = Some((exit, self.now + RESPAWN_DELAY));
+        } else {
+            out.push(Effect::Exit(exit));
         }
     }
 }

@@ -189,3 +189,20 @@ fn a_daemon_whose_sessions_with_osds_keep_failing_sends_no_beacons() {
     assert!(!sends_beacon_after(&mut w, Event::OsdClosed(session)));
     assert!(sends_beacon_after(&mut w, Event::Osd(session, Message::default())));
 }
+
+#[test]
+fn a_daemon_that_has_given_way_respawns_only_after_a_pause() {
+    let mut w = World::standby();
+    w.mdsmap(state::REPLAY, |_| {});
+    for _ in 0..10 {
+        w.event(Event::OsdClosed(rados_core::SessionId(1)));
+        w.advance(5);
+        w.answer_beacons();
+    }
+
+    w.remove_from_map();
+    w.advance(170);
+    assert_eq!(w.exit(), None);
+    w.advance(10);
+    assert!(matches!(w.exit(), Some(Exit::Respawn(_))));
+}

@@ -28,6 +28,11 @@ fn a_flush_that_crosses_the_news_of_a_snapshot_reaches_that_snapshot() {
 }
 
 #[test]
+fn two_daemons_that_reach_no_osd_leave_the_rank_to_a_third() {
+    assert_eq!(run(3083, &Options::default()).violation, None);
+}
+
+#[test]
 #[ignore = "the long tier's job planted/fs"]
 fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
     for (name, bug) in PLANTED {
