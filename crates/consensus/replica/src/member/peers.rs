@@ -37,6 +37,7 @@ impl<M: Machine> Member<M> {
 
     pub(super) fn lost(&mut self, name: &str) {
         self.reached.remove(name);
+        self.scrubs.stop_waiting_for(name);
         if let Some(node) = self.heard.node_of(name) {
             self.drop_proxies_of(node);
             self.quorum_event(quorum::Event::PeerDown(node));
@@ -51,6 +52,7 @@ impl<M: Machine> Member<M> {
     pub(super) fn left(&mut self, session: u64) {
         self.retired_sessions.remove(&session);
         if let Some(hello) = self.heard.left(session) {
+            self.scrubs.stop_waiting_for(&hello.name);
             self.drop_proxies_of(NodeId(hello.node));
         }
     }
@@ -162,6 +164,7 @@ impl<M: Machine> Member<M> {
         }
         self.heard.hello(session, hello);
         self.away.remove(&name);
+        self.scrubs.stop_waiting_for(&name);
 
         // Its sessions' numbers begin anew when it has started again: none of them may be taken for an older
         // one.

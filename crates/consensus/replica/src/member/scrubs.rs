@@ -52,6 +52,13 @@ impl Scrubs {
         }
     }
 
+    /// A session with this member has ended, so the request or its answer may be lost.
+    pub fn stop_waiting_for(&mut self, name: &str) {
+        if let Some(round) = &mut self.round {
+            round.asked.retain(|asked| asked != name);
+        }
+    }
+
     fn is_due(&self, now: Moment, interval: Duration) -> bool {
         if interval.is_zero() || self.round.is_some() {
             return false;
@@ -119,7 +126,9 @@ impl<M: Machine> Member<M> {
 
         let mut asked = vec![self.cfg.name.clone()];
         if self.level() >= M::SCRUB_LEVEL {
-            for name in self.info.quorum.iter().filter(|name| **name != self.cfg.name) {
+            let has_sessions =
+                |name: &&String| self.reached.contains(*name) && self.heard.node_of(name).is_some();
+            for name in self.info.quorum.iter().filter(has_sessions) {
                 self.outputs
                     .push(Output::Tell(name.clone(), message(&ScrubMessage::Request { round, index })));
                 asked.push(name.clone());

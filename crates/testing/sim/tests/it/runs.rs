@@ -52,7 +52,8 @@ fn faults_that_last_lose_nothing() {
 
 #[test]
 fn three_monitors_keep_one_history_while_their_stores_fail() {
-    for seed in testkit::seeds([1]) {
+    // In this one, a session between two monitors breaks during a scrub.
+    for seed in testkit::seeds([2001]) {
         let outcome = guard(seed, Options { cruel: true, three_monitors: true, ..Options::default() });
         assert_eq!(outcome.violation, None, "cargo xtask sim --three-monitors --seed {seed}");
     }
