@@ -225,6 +225,7 @@ def steward_join_cloud(site: Site) -> Work:
 
 @of("import proxmox")
 def import_proxmox(site: Site) -> Work:
+    """Its volumes and ports are results of their own. The server has all of them, and a second run makes none twice."""
     admin = Login.administrator(site.folder)
     name = site.name()
     number = int(name[1:]) + 100
@@ -238,9 +239,13 @@ def import_proxmox(site: Site) -> Work:
     Path(f"{number}.conf").write_text("\n".join(lines) + "\n")
     volumes_before = len(admin.all("volume"))
 
-    def parts() -> tuple[int, int, int]:
+    def parts() -> tuple[int, int, int] | None:
         """The numbers of the server's volumes, of all new volumes, and of its ports."""
-        attached = admin.find("server", name).get("os-extended-volumes:volumes_attached", [])
+        server = admin.find("server", name)
+        if server["status"] == "gone":
+            return None
+
+        attached = server["os-extended-volumes:volumes_attached"]
         ports = admin.ok("GET", f"/network/v2.0/ports?mac_address={mac}")["ports"]
         return len(attached), len(admin.all("volume")) - volumes_before, len(ports)
 
