@@ -213,6 +213,7 @@ pub fn samples() -> Vec<Vec<u8>> {
                 e.put("");
             });
         });
+        push(&|e| e.put(&types::lock::LockInfo::default())); // the writers
     }
 
     push(&|e| e.put(&News::HeaderUpdated));
