@@ -24,6 +24,8 @@ from saved_level_5.site import FOLDER, NETWORK, OSDS, VOLUME_3_55, Site, as_disk
 REPORT_SECONDS = 0.5
 # They get agents again.
 RETURNING = ["stalled", "readmitted", "drained"]
+# They get theirs last, only so that the cloud can be finalized.
+LATE = ["devices", "lost"]
 
 PCI_ADDRESS = "0000:3b:00.0"
 DRIVE = {"address": PCI_ADDRESS, "vendor_id": 0x1B36, "product_id": 0x10, "class": 0x108, "serial": "saved"}
@@ -127,7 +129,7 @@ class Hosts:
 
     def fill(self, background: Background) -> None:
         self.background = background
-        for number, host in enumerate([*RETURNING, "devices", "lost"], 11):
+        for number, host in enumerate([*RETURNING, *LATE], 11):
             self.agents[host] = ScriptedAgent(self.site.admin, host, f"127.0.0.{number}")
 
         self.fill_devices()
@@ -273,6 +275,12 @@ class Hosts:
     def show(self) -> Json:
         return {"devices": json.loads(command("cloud pci list --json"))}
 
+    def start_fake_agents(self, background: Background, hosts: list[str]) -> None:
+        cloud = f"https://{self.site.admin.address}/compute"
+        for host in hosts:
+            flags = ["--host", host, "--dir", FOLDER / "hosts" / host, "--ceph-conf", FOLDER / "cloud/ceph.conf"]
+            background.start(host, LOLIGO, "agent", "-f", "--fake", "--cloud", cloud, *flags)
+
     def use(self, background: Background) -> None:
         site = self.site
         assert self.unfinished_headers()
@@ -280,9 +288,7 @@ class Hosts:
         loligo("rbd rm disks/unfinished")
         assert self.unfinished_headers() == []
 
-        for host in RETURNING:
-            flags = ["--host", host, "--dir", FOLDER / "hosts" / host, "--ceph-conf", FOLDER / "cloud/ceph.conf"]
-            background.start(host, LOLIGO, "agent", "-f", "--fake", "--cloud", f"https://{site.admin.address}/compute", *flags)
+        self.start_fake_agents(background, RETURNING)
 
         def unfinished() -> list[str]:
             passing = cloud_rows.select(cloud_rows.present(), cloud_rows.PASSING)

@@ -8,12 +8,14 @@ import json
 import pytest
 
 from harness.built import LOLIGO
+from harness.cluster import loligo
 from harness.hooks import CLUSTERS
 from harness.process import run
 from harness.releases import RECORDS, differences, releases_since, unpack
 from harness.wait import wait_for, wait_until
 from saved_level_5 import cloud_rows
 from saved_level_5.cloud_rows import LASTING, NOT_STORED, PASSING
+from saved_level_5.hosts import LATE
 from saved_level_5.saved import Saved
 from saved_level_5.site import FOLDER, Site, command
 
@@ -61,8 +63,8 @@ def check(site, background):
     saved.storage.check_recovery()
     wait_for("what differs", lambda: differences(contents, saved.show()), [])
 
-    wait_until("all daemons to announce their level", lambda: "waits for" not in command("finalize --dry-run"))
-    command("finalize")
+    wait_until("the storage's daemons to announce their level", lambda: "waits for" not in loligo("ceph format-level status"))
+    loligo("ceph format-level finalize")
     site.cluster.kill(*site.cluster.daemons())
     site.cluster.up("--steward")
     wait_for("what differs after a crash", lambda: differences(contents, saved.show()), [])
@@ -72,6 +74,15 @@ def check(site, background):
     site.cluster.up("--steward")
     for part in saved.parts:
         part.use(background)
+
+    # The cloud's level waits for each host's agent, and those end the interrupted work that is checked above.
+    saved.hosts.start_fake_agents(background, LATE)
+    wait_until("all daemons to announce their level", lambda: "waits for" not in command("finalize --dry-run"))
+    contents = saved.show()
+    command("finalize")
+    site.cluster.kill(*site.cluster.daemons())
+    site.cluster.up("--steward")
+    wait_for("what differs at the cloud's new level", lambda: differences(contents, saved.show()), [])
 
 
 def test_each_table_and_field_of_the_clouds_level_5_is_to_be_saved():
