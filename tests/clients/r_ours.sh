@@ -203,6 +203,7 @@ table <<'END'
 0 -p $P ls --all -f json
 0 -p $P ls --all --format json-pretty --pretty-format
 0 -p $P -N ns ls -o $F/ls
+0 -p $P --object-locator lo rm loc
 1 cppool $P $P
 1 cppool $P nope
 1 cppool nope $P
@@ -211,6 +212,7 @@ table <<'END'
 1 purge $Q
 1 purge nope --yes-i-really-really-mean-it
 0 purge $Q --yes-i-really-really-mean-it
+0 -p $P --object-locator lo put loc $T/hi
 0 -p $P setxattr a color red
 0 -p $P setomapval a k1 v1
 0 -p $P setomapheader a head
