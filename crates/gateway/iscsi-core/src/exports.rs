@@ -73,7 +73,7 @@ impl<R: Rados> Exports<R> {
         self.insert(&export).await
     }
 
-    /// The same, but the image gets its [`mark`] first. So an interruption leaves no unprotected export.
+    /// Adds an export after its image has got the [`mark`], so that an interruption leaves none unprotected.
     pub async fn add_marked(
         &self,
         iqn: &Iqn,

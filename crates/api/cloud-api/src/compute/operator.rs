@@ -339,7 +339,7 @@ response! {
         may_restore: bool,
     }
 
-    /// Of `POST /operator/restore-checks`.
+    /// The response to `POST /operator/restore-checks`.
     pub struct RestoreCheck: Decode {
         /// Why the cloud would not take them.
         obstacle: Option<String>,

@@ -19,7 +19,7 @@ use types::{Errno, SnapId, Utime};
 
 /// How long a site keeps what its peer has deleted, unless `rbd_mirroring_delete_delay` is set.
 pub(super) const RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Of an image's kept snapshots, the last so many stay.
+/// The most kept snapshots that an image may have. The oldest are removed first.
 const KEPT_MAX: usize = 64;
 /// The key of the metadata that changes with each rollback of a mirrored image.
 const ROLLBACK_MARK: &str = "loligo.rolled_back";

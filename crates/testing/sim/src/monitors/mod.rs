@@ -125,7 +125,7 @@ impl World {
         }
     }
 
-    /// Of the writes that are being synced, the first few are durable.
+    /// Cuts a monitor off from power. Only the first few of the writes that it is syncing survive.
     fn crash_monitor(&mut self, rank: usize) {
         let three = &mut self.mon.three;
         let node = &mut three.nodes[rank];
